@@ -1,45 +1,78 @@
 package links
 
 import (
+	"errors"
+	"maps"
+	"net"
+	"os"
+	"slices"
 	"sync"
-	"time"
 )
 
-// dialer finds out which member opened a connection. Only the operating system has this information, and a lookup can
-// be slow. The first call of the method member therefore starts the lookup in the background.
+// ownerFunc returns the process that has the other end of a connection. It may return 0 for a process that was not
+// asked for. known is false if the system does not show that end, usually because it has been closed.
+type ownerFunc func(net.Conn) (pid int, known bool)
+
+// dialer is the program that has opened a connection. Only the operating system can tell which member that is.
 type dialer struct {
-	find  func() string
-	work  *sync.WaitGroup // tracks the goroutine that runs find
+	conn net.Conn
+
 	once  sync.Once
-	found chan struct{}
-	name  string // valid once found is closed
+	name  string // "" if the program is not a member; cuts and delays then do not affect it
+	known bool
 }
 
-func newDialer(work *sync.WaitGroup, find func() string) *dialer {
-	return &dialer{find: find, work: work, found: make(chan struct{})}
-}
-
-// lookup is the maximum time that a connection waits until its dialer is identified. On Linux, this takes less than a
-// millisecond. On other systems, it may take so long that the dialer would time out.
-const lookup = 100 * time.Millisecond
-
-// member returns the name of the member that opened the connection. It returns "" if another program opened it, or if
-// the lookup has not finished yet. Cuts, delays and limits do not affect such a connection.
-func (d *dialer) member() string {
+// memberOf returns the name of the member that has opened a connection. The first call blocks while it asks the system.
+// If known is false, the connection may be one that is cut, so none of its data may pass.
+func (n *Network) memberOf(d *dialer) (name string, known bool) {
 	d.once.Do(func() {
-		d.work.Go(func() {
-			defer close(d.found)
-			d.name = d.find()
-		})
-		select {
-		case <-d.found:
-		case <-time.After(lookup):
+		members := n.running()
+		if owner, err := n.lookUp(slices.Collect(maps.Keys(members))); err == nil {
+			pid, known := owner(d.conn)
+			d.name, d.known = members[pid], known
 		}
 	})
-	select {
-	case <-d.found:
-		return d.name
-	default:
-		return ""
+	return d.name, d.known
+}
+
+// Prepare identifies the members at all open connections at once, while their data still flows. Call it before a cut,
+// a delay or a limit: each connection would otherwise stall for a lookup of its own. An error means that this machine
+// cannot tell the members apart, so that such a fault would break all links.
+func (n *Network) Prepare() error {
+	l, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		return err
 	}
+	defer l.Close()
+	out, err := net.Dial("tcp4", l.Addr().String())
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	probe, err := l.Accept()
+	if err != nil {
+		return err
+	}
+	defer probe.Close()
+
+	n.mu.Lock()
+	dialers := slices.Collect(maps.Values(n.mu.conns))
+	n.mu.Unlock()
+	members := n.running()
+	owner, err := n.lookUp(append(slices.Collect(maps.Keys(members)), os.Getpid()))
+	if err != nil {
+		return err
+	}
+	if pid, _ := owner(probe); pid != os.Getpid() {
+		return errors.New("the system does not show which process has opened a connection")
+	}
+	for _, d := range dialers {
+		if d == nil {
+			continue
+		}
+		if pid, _ := owner(d.conn); members[pid] != "" {
+			d.once.Do(func() { d.name, d.known = members[pid], true })
+		}
+	}
+	return nil
 }

@@ -1,31 +1,61 @@
 package links
 
 import (
-	"sync"
+	"errors"
+	"net"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// TestSlowLookup checks that a connection does not wait for a slow lookup of the member that opened it, and that the
-// member is known after the lookup.
-func TestSlowLookup(t *testing.T) {
+// A cut holds however long the system takes to name the dialer, and also if it names none.
+func TestCutDoesNotDependOnTheLookup(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var work sync.WaitGroup
-		d := newDialer(&work, func() string { time.Sleep(time.Minute); return "m1" })
-		start := time.Now()
-		for range 3 {
-			if got := d.member(); got != "" {
-				t.Errorf("the dialer is %q before the lookup has finished", got)
+		for name, c := range map[string]struct {
+			pid           int
+			known, passes bool
+			err           error
+		}{
+			"cut member":    {pid: 1, known: true},
+			"other member":  {pid: 2, known: true, passes: true},
+			"other program": {known: true, passes: true},
+			"closed socket": {},
+			"failed lookup": {err: errors.New("no lsof")},
+		} {
+			n, from := New(), &dialer{}
+			n.mu.pids["m1"], n.mu.pids["m2"] = func() int { return 1 }, func() int { return 2 }
+			n.lookUp = func([]int) (ownerFunc, error) {
+				time.Sleep(time.Minute)
+				return func(net.Conn) (int, bool) { return c.pid, c.known }, c.err
+			}
+			n.Partition("m1", "m3")
+			toM3 := func() (direction, bool) {
+				member, known := n.memberOf(from)
+				return direction{member, "m3"}, known
+			}
+			if passes := n.pass(toM3, time.After(time.Hour)); passes != c.passes {
+				t.Errorf("%s: the data passes: %v", name, passes)
 			}
 		}
-		if waited := time.Since(start); waited > lookup {
-			t.Errorf("the connection waited for %v", waited)
-		}
-		work.Wait()
-		if got := d.member(); got != "m1" {
-			t.Errorf("the dialer is %q after the lookup has finished", got)
-		}
 	})
+}
+
+func TestPrepare(t *testing.T) {
+	_, accepted := connected(t)
+	n, from := New(), &dialer{conn: accepted}
+	defer n.Close()
+	n.mu.pids["m1"] = os.Getpid
+	n.track(accepted, from)
+	if err := n.Prepare(); err != nil {
+		t.Fatal(err)
+	}
+	n.lookUp = func([]int) (ownerFunc, error) { return func(net.Conn) (int, bool) { return 0, false }, nil }
+	if name, _ := n.memberOf(from); name != "m1" {
+		t.Errorf("the connection needs a lookup of its own, and belongs to %q", name)
+	}
+	if n.Prepare() == nil {
+		t.Error("Prepare succeeds although the system shows no connections")
+	}
 }

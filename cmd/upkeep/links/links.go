@@ -22,19 +22,21 @@ import (
 // network accepts connections on that port and forwards them to the address that the member listens on.
 //
 // While a link is cut, delayed or limited, the network must know which member has opened a connection. It looks up the
-// process at the other end, which takes seconds on some systems. Until the lookup has finished, nothing restricts the
-// connection.
+// process at the other end, which takes seconds on some systems. Until the lookup has finished, the connection carries
+// no data; see [Network.Prepare].
 type Network struct {
 	done chan struct{}
 	work sync.WaitGroup
 	// diagnosed is set once the kernel's socket diagnostics have found a socket; see inodeOf.
 	diagnosed atomic.Bool
+	// lookUp is the method owners, except in tests.
+	lookUp func(pids []int) (ownerFunc, error)
 
 	mu struct {
 		sync.Mutex
 		closed    bool
 		listeners []net.Listener
-		conns     map[net.Conn]bool
+		conns     map[net.Conn]*dialer  // nil for those that the network has opened
 		pids      map[string]func() int // process IDs of the members by name; 0 while a member is not running
 		cut       map[direction]bool
 		delay     map[direction]time.Duration
@@ -53,12 +55,16 @@ type width struct {
 // direction is the path of data from one member to another.
 type direction struct{ from, to string }
 
+// route returns the direction of one half of a connection, if it is known; see memberOf.
+type route func() (d direction, known bool)
+
 // New returns a network without members.
 func New() *Network {
 	n := &Network{done: make(chan struct{})}
-	n.mu.conns, n.mu.pids = map[net.Conn]bool{}, map[string]func() int{}
+	n.mu.conns, n.mu.pids = map[net.Conn]*dialer{}, map[string]func() int{}
 	n.mu.cut, n.mu.delay = map[direction]bool{}, map[direction]time.Duration{}
 	n.mu.narrow, n.mu.changed = map[string]*width{}, make(chan struct{})
+	n.lookUp = n.owners
 	return n
 }
 
@@ -189,14 +195,14 @@ const socketBytes = 256 << 10
 
 // track registers a connection, so that Close closes it. If the network is already closed, track closes the connection
 // and returns false.
-func (n *Network) track(c net.Conn) bool {
+func (n *Network) track(c net.Conn, from *dialer) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mu.closed {
 		c.Close()
 		return false
 	}
-	n.mu.conns[c] = true
+	n.mu.conns[c] = from
 	return true
 }
 
@@ -208,39 +214,45 @@ func (n *Network) end(c net.Conn) {
 }
 
 // carry forwards one connection to the member that listens on target.
-func (n *Network) carry(dialer net.Conn, name, target string) {
-	if !n.track(dialer) {
+func (n *Network) carry(conn net.Conn, name, target string) {
+	from := &dialer{conn: conn}
+	if !n.track(conn, from) {
 		return
 	}
-	defer n.end(dialer)
+	defer n.end(conn)
 	if !n.runs(name) {
 		return // the member that opened the connection will try again soon
 	}
-	from := newDialer(&n.work, func() string { return n.owner(dialer) })
-	there := func() direction { return direction{from.member(), name} }
-	back := func() direction { return direction{name, from.member()} }
+	there := func() (direction, bool) {
+		other, known := n.memberOf(from)
+		return direction{other, name}, known
+	}
+	back := func() (direction, bool) {
+		other, known := n.memberOf(from)
+		return direction{name, other}, known
+	}
 	expired := time.After(openTimeout)
 	if !n.pass(there, expired) || !n.pass(back, expired) { // opening a connection needs both directions
 		return
 	}
 	member, err := net.Dial("tcp4", target)
-	if err != nil || !n.track(member) {
+	if err != nil || !n.track(member, nil) {
 		return
 	}
 	defer n.end(member)
-	for _, c := range []net.Conn{dialer, member} {
+	for _, c := range []net.Conn{conn, member} {
 		// Keep the socket buffers small, so that they do not hold more data than a real link would.
 		_ = c.(*net.TCPConn).SetReadBuffer(socketBytes)
 		_ = c.(*net.TCPConn).SetWriteBuffer(socketBytes)
 	}
 	var both sync.WaitGroup
-	both.Go(func() { n.pump(member, dialer, there) })
-	both.Go(func() { n.pump(dialer, member, back) })
+	both.Go(func() { n.pump(member, conn, there) })
+	both.Go(func() { n.pump(conn, member, back) })
 	both.Wait()
 }
 
 // pump copies data in one direction until either end closes, and then closes both.
-func (n *Network) pump(to, from net.Conn, between func() direction) {
+func (n *Network) pump(to, from net.Conn, between route) {
 	defer to.Close()
 	defer from.Close()
 	buf := make([]byte, 64<<10)
@@ -260,11 +272,11 @@ const oversleep = 20 * time.Millisecond
 
 // transferTime returns how long it takes to send count bytes over the slower of the two members' links. If the
 // receiver's link is limited, transferTime also counts the bytes for the method Received.
-func (n *Network) transferTime(between func() direction, count int) time.Duration {
+func (n *Network) transferTime(between route, count int) time.Duration {
 	if !n.narrowed() {
 		return 0
 	}
-	d := between()
+	d, _ := between() // pass has refused an unknown direction
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
@@ -312,13 +324,16 @@ const (
 )
 
 // pass blocks while the direction is cut, and then waits for the delay of the direction. It returns false if the
-// network is closed, or if the channel expired delivers a value during the cut.
-func (n *Network) pass(between func() direction, expired <-chan time.Time) bool {
+// network is closed, if the direction is unknown, or if the channel expired delivers a value during the cut.
+func (n *Network) pass(between route, expired <-chan time.Time) bool {
 	for {
 		if !n.faulty() {
 			return true
 		}
-		d := between()
+		d, known := between()
+		if !known {
+			return false
+		}
 		n.mu.Lock()
 		cut, delay, changed := n.mu.cut[d], n.mu.delay[d], n.mu.changed
 		n.mu.Unlock()
@@ -339,11 +354,11 @@ func (n *Network) pass(between func() direction, expired <-chan time.Time) bool 
 	}
 }
 
-// faulty reports whether any link is cut or delayed.
+// faulty reports whether any link is cut, delayed or limited.
 func (n *Network) faulty() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.mu.cut)+len(n.mu.delay) > 0
+	return len(n.mu.cut)+len(n.mu.delay)+len(n.mu.narrow) > 0
 }
 
 // narrowed reports whether any link is limited in bandwidth.

@@ -51,7 +51,7 @@ func TestDialerIsLookedUpOnlyIfNeeded(t *testing.T) {
 	n.Isolate("m2")
 	echo()
 	echo()
-	n.Close() // waits until the lookup has finished
+	n.Close()
 	if looked.Load() != 1 {
 		t.Errorf("the dialer was looked up %d times, want once for both directions of the connection", looked.Load())
 	}
@@ -63,8 +63,12 @@ func TestOwner(t *testing.T) {
 	n := New()
 	defer n.Close()
 	n.mu.pids["away"], n.mu.pids["m1"] = func() int { return 0 }, os.Getpid
-	if got := n.owner(accepted); got != "m1" {
+	if got, _ := n.memberOf(&dialer{conn: accepted}); got != "m1" {
 		t.Errorf("the connection belongs to %q, want m1", got)
+	}
+	delete(n.mu.pids, "m1")
+	if got, known := n.memberOf(&dialer{conn: accepted}); got != "" || !known {
+		t.Errorf("the connection of another program belongs to %q; known: %v", got, known)
 	}
 }
 

@@ -21,25 +21,21 @@ func FromThisUser(c net.Conn) bool {
 	return local.IP.Equal(net.IPv4(127, 0, 0, 1)) && s.inode != "0" && s.user == fmt.Sprint(os.Geteuid())
 }
 
-// owner returns the name of the member whose process has the other end of the connection, or "" if it is not a member.
-func (n *Network) owner(c net.Conn) string {
-	inode := n.inodeOf(c.RemoteAddr().(*net.TCPAddr).Port, c.LocalAddr().(*net.TCPAddr).Port)
-	if inode == "" {
-		return ""
-	}
-	target := "socket:[" + inode + "]"
-	for name, p := range n.running() {
-		fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p))
-		if err != nil {
-			continue
-		}
+// owners looks for the other ends of connections in the given processes.
+func (n *Network) owners(pids []int) (ownerFunc, error) {
+	byTarget := map[string]int{}
+	for _, pid := range pids {
+		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid)) // the process may have ended
 		for _, fd := range fds {
-			if link, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p, fd.Name())); err == nil && link == target {
-				return name
+			if target, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd.Name())); err == nil {
+				byTarget[target] = pid
 			}
 		}
 	}
-	return ""
+	return func(c net.Conn) (pid int, known bool) {
+		inode := n.inodeOf(c.RemoteAddr().(*net.TCPAddr).Port, c.LocalAddr().(*net.TCPAddr).Port)
+		return byTarget["socket:["+inode+"]"], inode != "" && inode != "0"
+	}, nil
 }
 
 // inodeOf returns the inode of the socket with these ports on loopback, or "" if there is none. It asks the kernel for

@@ -8,15 +8,12 @@ import (
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
-// owner returns the name of the member whose process has the other end of the connection, or "" if it is not a member.
-func (n *Network) owner(c net.Conn) string {
-	owner := portuse.Process(c.RemoteAddr().(*net.TCPAddr).Port, c.LocalAddr().(*net.TCPAddr).Port)
-	for name, pid := range n.running() {
-		if pid == owner {
-			return name
-		}
-	}
-	return ""
+// owners looks for the other ends of connections in all processes.
+func (*Network) owners([]int) (ownerFunc, error) {
+	return func(c net.Conn) (pid int, known bool) {
+		pid = portuse.Process(c.RemoteAddr().(*net.TCPAddr).Port, c.LocalAddr().(*net.TCPAddr).Port)
+		return pid, pid != 0
+	}, nil
 }
 
 // FromThisUser reports whether the other end of a connection on loopback belongs to the user of this process.

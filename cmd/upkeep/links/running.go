@@ -1,13 +1,13 @@
 package links
 
-// running returns the process IDs of the running members by name.
-func (n *Network) running() map[string]int {
+// running returns the names of the running members by process ID.
+func (n *Network) running() map[int]string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	processes := map[string]int{}
+	processes := map[int]string{}
 	for name, pid := range n.mu.pids {
 		if p := pid(); p != 0 {
-			processes[name] = p
+			processes[p] = name
 		}
 	}
 	return processes

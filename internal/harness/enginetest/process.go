@@ -47,3 +47,4 @@ func (s served) Place() fleet.Place        { return fleet.Place{Number: 1, Clien
 type unlinked struct{ fleet.Runner }
 
 func (unlinked) Isolate(...string) {}
+func (unlinked) Prepare() error    { return nil }

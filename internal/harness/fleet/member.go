@@ -58,6 +58,8 @@ type Runner interface {
 	// cluster and returns all members.
 	Add(number int, admit func(peerURL string) ([]config.Member, error)) (Control, error)
 
+	// Prepare precedes a new cut, delay or limit. It returns an error if the fault would not take effect as asked.
+	Prepare() error
 	// Isolate cuts each of the named members off from all others, and ends all other cuts.
 	Isolate(names ...string)
 	// Slow delays the data between two members.
