@@ -39,3 +39,22 @@ func TestStopWaitsForSleepers(t *testing.T) {
 		t.Error("the goroutine has not ended")
 	}
 }
+
+func TestClockAfterASuspension(t *testing.T) {
+	for _, c := range []struct {
+		speed     float64
+		suspended time.Duration
+		catchesUp bool
+	}{
+		{720, 8 * time.Hour, false},
+		{720, time.Millisecond, true},
+		{1, time.Hour, true}, // the clients have seen the same hour pass
+	} {
+		var k clock
+		k.set(c.speed)
+		k.real -= c.suspended
+		if behind := k.behind(k.virtual); (behind > 0) != c.catchesUp {
+			t.Errorf("%+v: the clock makes up for %v", c, behind)
+		}
+	}
+}
