@@ -8,7 +8,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 120 # an hour for the gate, and time to install and build without a cache
     # .ci/run installs Debian's packages. Some tests mount small disks and create network namespaces.
     container:
       image: golang:1.26-bookworm
@@ -17,7 +17,7 @@ jobs:
       GOTOOLCHAIN: auto
       GOFLAGS: -buildvcs=false
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: ./.github/actions/prepare
         with:
           name: gate
@@ -31,8 +31,9 @@ jobs:
     runs-on: ${{ matrix.machine }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod would select 1.26.0
+          check-latest: true
       - run: make test

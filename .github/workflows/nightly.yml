@@ -12,7 +12,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - id: list
         run: echo "parts=$(make full-parts | jq --raw-input --compact-output 'split(" ")')" >>"$GITHUB_OUTPUT"
   part:
@@ -22,7 +22,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     runs-on: ubuntu-latest
-    timeout-minutes: 45 # half an hour for the part, and time to install and build
+    timeout-minutes: 90 # half an hour for the part, and time to install and build without a cache
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
@@ -32,7 +32,7 @@ jobs:
       PART: ${{ matrix.part }}
       UPKEEP_TEST_ARTIFACTS: /tmp/upkeep-failures
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the test of upgrades builds the previous release
       # The first part that ends saves the cache, because one cache for each part would exceed the quota.
@@ -42,7 +42,7 @@ jobs:
       - run: .ci/install --full
       - run: make test-full
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failure-${{ matrix.part }}
           path: |

@@ -7,10 +7,10 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v6
       with:
         node-version: 20
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     - id: go
@@ -21,7 +21,7 @@ runs:
         echo "modules=$(go env GOMODCACHE)" >>"$GITHUB_OUTPUT"
         echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
     # A cache cannot be updated. It is saved anew whenever Go or a dependency changes.
-    - uses: actions/cache@v4
+    - uses: actions/cache@v5
       with:
         path: |
           ${{ steps.go.outputs.builds }}
