@@ -4,13 +4,16 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/netip"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
 )
 
 // InUse reports whether a listener could not be opened because its address is in use.
-func InUse(err error) bool { return errors.Is(err, windows.WSAEADDRINUSE) }
+func InUse(err error) bool {
+	return errors.Is(err, windows.WSAEADDRINUSE) || errors.Is(err, syscall.EADDRINUSE)
+}
 
 // find returns the process that listens on the TCP port.
 func find(address netip.AddrPort) Error {

@@ -89,7 +89,7 @@ func reserve(t testing.TB, dir string, port int) error {
 		f.Close()
 		return err
 	}
-	l, err := tcpport.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	l, err := tcpport.ListenAlone("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		f.Close()
 		return err

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // serve serves pages to browsers on this machine until ctx ends. It prints their address, and then the advice. If the
 // port is taken, it uses a free one. The pages contain nothing secret and control nothing, so there is no token.
 func serve(ctx context.Context, port int, advice string, pages http.Handler) error {
-	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+	l, err := tcpport.ListenAlone("tcp", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}

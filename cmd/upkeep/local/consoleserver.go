@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
@@ -27,7 +28,7 @@ type consoleServer struct {
 
 func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	address := "127.0.0.1:" + strconv.Itoa(port)
-	l, err := net.Listen("tcp", address)
+	l, err := tcpport.ListenAlone("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("--console-port: %w", portuse.Explain(err, address))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
@@ -159,14 +160,14 @@ func serveAsEtcd(cfg *config.Config) error {
 // listenAsEtcd opens the URLs. If the search itself serves one of them, it first has to give it up.
 func listenAsEtcd(ctx context.Context, urls []url.URL) (listeners []net.Listener, _ error) {
 	for _, u := range urls {
-		network, address := "tcp", u.Host+u.Path
+		listen, network, address := tcpport.ListenAlone, "tcp", u.Host+u.Path
 		if strings.HasPrefix(u.Scheme, "unix") {
-			network = "unix"
+			listen, network = net.Listen, "unix"
 		} else if u.Port() == strconv.Itoa(localcluster.DefaultPort) {
 			search := remote{url: os.Getenv(controlVariable)}
 			_ = search.call(ctx, http.MethodPost, "vacate", &reply{}) // after an error, the port is reported as in use
 		}
-		l, err := net.Listen(network, address)
+		l, err := listen(network, address)
 		if err != nil {
 			return nil, portuse.Explain(err, address) // the process ends, which closes the others
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
@@ -19,7 +20,7 @@ func (e *explorer) openUsualPort() {
 			break
 		}
 		address := net.JoinHostPort(host, strconv.Itoa(localcluster.DefaultPort))
-		l, err := net.Listen("tcp", address)
+		l, err := tcpport.ListenAlone("tcp", address)
 		if err == nil {
 			listeners = append(listeners, l)
 		} else if portuse.InUse(err) { // otherwise, the machine lacks this address
