@@ -23,7 +23,7 @@ import (
 //
 // While a link is cut, delayed or limited, the network must know which member has opened a connection. It looks up the
 // process at the other end, which takes seconds on some systems. Until the lookup has finished, the connection carries
-// no data; see [Network.Prepare].
+// no data; see [Network.Prepare]. If it outlasts a member's dial timeout, no new connection opens during a fault.
 type Network struct {
 	done chan struct{}
 	work sync.WaitGroup
