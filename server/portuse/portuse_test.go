@@ -85,6 +85,9 @@ func TestOtherProcess(t *testing.T) {
 
 // A port can also be in use by a connection. After the end of the connection, no process uses the port, but the system still keeps it.
 func TestPortOfConnection(t *testing.T) {
+	if runtime.GOOS == "darwin" {
+		t.Skip("macOS has no 127.0.0.2, and permits listening on the port of a connection")
+	}
 	server := listen(t, "tcp", "127.0.0.1:0")
 	// Connections to different servers may share a local port. A socket that is bound before it connects has its port to itself.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
