@@ -6,11 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
 // Alarms apply to the whole cluster, and each of them makes all members refuse writes. An alarm contains the ID of a member, but that
@@ -81,54 +78,6 @@ func argument(f *schedulepb.Figures) string { return cmp.Or(f.Name, fmt.Sprintf(
 
 // commandRecover is the command that makes the cluster accept writes again.
 const commandRecover = "`upkeepctl maintenance run recover`"
-
-// WayOut describes how the cluster can accept writes again, with the command if one is needed. It returns "" if no alarm is raised.
-// The advice for a full database has several lines.
-func WayOut(in PlanInput) string {
-	in.Run = nil
-	in.Members = slices.Clone(in.Members)
-	for i, f := range in.Members {
-		// Ignore maintenance that is in progress. It ends without intervention, and it may be the recovery itself.
-		if f.Busy != "" {
-			in.Members[i] = proto.CloneOf(f)
-			in.Members[i].Busy = ""
-		}
-	}
-	steps := RecoverPlanner{}.Plan(in)
-	if len(steps) == 0 {
-		return ""
-	}
-	out := steps[0].Blocked
-	automatic := slices.ContainsFunc(steps, func(p Proposal) bool { return p.Blocked == "" })
-	if automatic {
-		out = "the cluster recovers automatically; `upkeepctl maintenance plan` shows the steps"
-	}
-	text, wait := prospect(in.Members), untilContentFits(recovering(in))
-	needsCompaction := strings.Contains(out, "; "+compactOrRaise)
-	switch {
-	case text == "":
-	case needsCompaction && wait > 0 && in.Policy.GetRecover().GetAutoRecoverNospace():
-		automatic = true
-		out = fmt.Sprintf("the cluster recovers automatically in about %v, when enough history has expired; "+
-			"if you cannot wait, %s", wait, text)
-	case needsCompaction: // the prospect gives the same advice, with the revision
-		out = strings.Replace(out, compactOrRaise, text+"; or raise --quota-backend-bytes", 1)
-	default:
-		out += "; " + text
-	}
-	cure, ok := room.FindCure(in.Members, in.Policy)
-	switch {
-	case !ok || in.PlainLog || len(in.raised(pb.AlarmType_CORRUPT)) > 0:
-	case automatic:
-		out = cureText(in, cure, out)
-	default:
-		out = cureText(in, cure, "")
-	}
-	if in.State.GetPaused() != nil {
-		return "maintenance is paused: first use `upkeepctl maintenance resume`; " + out
-	}
-	return out
-}
 
 // corruptWayOut describes how to repair the given members, for which CORRUPT is raised.
 func corruptWayOut(in PlanInput, corrupt []*schedulepb.Figures) string {

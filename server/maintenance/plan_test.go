@@ -82,7 +82,8 @@ func TestPlans(t *testing.T) {
 				}
 				in.Now = at
 			case "way-out":
-				return WayOut(in)
+				relief, _, _ := strings.Cut(WayOut(in), "\nTo prevent")
+				return relief
 			case "plan":
 				return steps(in, slices.Concat(RecoverPlanner{}.Plan(in), DefragPlanner{}.Plan(in), MembersPlanner{}.Plan(in), CheckPlanner{}.Plan(in), BackupPlanner{}.Plan(in)))
 			case "run":
@@ -126,7 +127,8 @@ func steps(in PlanInput, plan []Proposal) string {
 	var out strings.Builder
 	for _, p := range plan {
 		if p.Fail != "" {
-			fmt.Fprintf(&out, "fail: %s\n", p.Fail)
+			reason, _, _ := strings.Cut(p.Fail, "\n") // package advice tests the rest
+			fmt.Fprintf(&out, "fail: %s\n", reason)
 			continue
 		}
 		name := "-"

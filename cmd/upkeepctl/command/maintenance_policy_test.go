@@ -38,7 +38,8 @@ func TestQuotaOfThePolicy(t *testing.T) {
 		}
 		next := prints(t, c, policySet+"--quota 8MiB", "the flag applies on m1 and m2", "alarm is still raised")
 		refusedAt(t, c, "put k v")
-		paste(t, c, next)
+		relief, _, _ := strings.Cut(next, "To prevent")
+		paste(t, c, relief)
 		c.Put("k", "v")
 
 		c.Members()[0].Restart()

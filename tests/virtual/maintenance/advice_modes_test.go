@@ -1,14 +1,13 @@
 package maintenance
 
 import (
-	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -19,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// follow executes the first advice in a warning as an operator would: the commands, and a restart with the flags.
+// follow executes the commands in a warning.
 func follow(t *testing.T, c *cluster.Cluster, warning string) {
 	t.Helper()
 	t.Log(warning)
@@ -27,27 +26,19 @@ func follow(t *testing.T, c *cluster.Cluster, warning string) {
 		rev, _ := strconv.ParseInt(find(t, `upkeepctl compaction (\d+)`, warning), 10, 64)
 		c.Compact(rev)
 	}
-	if strings.Contains(warning, "policy set --retention ") {
+	p := &schedulepb.Policy{}
+	if strings.Contains(warning, "--retention ") {
 		keep, _ := time.ParseDuration(find(t, `--retention (\w+)`, warning))
-		setSpacePolicy(t, c, &schedulepb.Policy{Retention: new(int64(keep))})
-		return
+		p.Retention = new(int64(keep))
 	}
-	flags := map[string]string{}
-	for _, flag := range regexp.MustCompile(`--([a-z-]+)=(\w+)`).FindAllStringSubmatch(warning, -1) {
-		flags[flag[1]] = flag[2]
+	if strings.Contains(warning, "--quota ") {
+		quota, _ := humanize.ParseBytes(find(t, `--quota (\w+)`, warning))
+		p.Quota = int64(quota)
 	}
-	c.Leader().Reconfigure(func(c *config.Config) {
-		var err error
-		mode := cmp.Or(flags["auto-compaction-mode"], c.AutoCompaction.Mode)
-		retention := cmp.Or(flags["auto-compaction-retention"], c.AutoCompaction.String())
-		c.AutoCompaction, err = config.ParseRetention(mode, retention)
-		if least := flags["upkeep-min-retention"]; least != "" && err == nil {
-			c.Upkeep.MinRetention, err = time.ParseDuration(least)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	})
+	if strings.Contains(warning, "--auto-recover-nospace") {
+		p.Recover = &schedulepb.RecoverPolicy{AutoRecoverNospace: true}
+	}
+	setSpacePolicy(t, c, p)
 }
 
 func setSpacePolicy(t *testing.T, c *cluster.Cluster, p *schedulepb.Policy) {
@@ -146,8 +137,11 @@ func TestAdviceForANearlyFullFile(t *testing.T) {
 		follow(t, c, find(t, `(.* of its content is history.*)`, warning))
 		ends(warning)
 
+		setSpacePolicy(t, c, nil)
+		c.Compact(c.Put("k", "v"))
+		c.Leader().Defrag()
 		warning = fill(strconv.Itoa)
-		find(t, `(delete keys and compact, or raise the quota with .* --quota 8MiB)`, warning)
+		find(t, `(is current data.* --quota 8MiB)`, warning)
 		setSpacePolicy(t, c, &schedulepb.Policy{Quota: 2 * smallQuota})
 		ends(warning)
 		setSpacePolicy(t, c, nil)
@@ -189,7 +183,7 @@ func TestAdviceIsGivenOnce(t *testing.T) {
 		c := cluster.Start(t, cluster.Quota(smallQuota), cluster.Retention(24*time.Hour), cluster.LongRun())
 		addHistory(t, c, 10)
 		mentions(t, c, "m0", "m1", "m2")
-		if text := warningsOf(t, c); strings.Count(text, "would fit") != 1 {
+		if text := warningsOf(t, c); strings.Count(text, "To prevent an alarm") != 1 {
 			t.Errorf("the problems are:\n%s", text)
 		}
 		for putMany(t, c.Leader(), "hot", 50, 1950) == nil {
@@ -208,6 +202,6 @@ func TestForecastSparesIncrementalBackups(t *testing.T) {
 			Enabled: true, Destination: t.TempDir(), IncrementalInterval: int64(time.Hour),
 		}})
 		addHistory(t, c, 20)
-		find(t, `(incremental backups need a retention of 2h.* --quota )`, warningsOf(t, c))
+		find(t, `(--quota .* --retention 2h .* incremental backups need)`, warningsOf(t, c))
 	})
 }

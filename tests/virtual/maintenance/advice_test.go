@@ -57,6 +57,7 @@ func checkPromise(t *testing.T, advice string, real int64) {
 }
 
 // After an alarm, each step that the status can name must leave the size that it promises, and let writes continue.
+// If little room would be left, it advises a larger quota, but a recovery also succeeds without one.
 func TestAdviceAfterAnAlarm(t *testing.T) {
 	same := func(int) string { return "" }
 	long := func(i int) string { return fmt.Sprint(i, strings.Repeat("k", 300)) }
@@ -72,7 +73,7 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 		{"expired history", "again: run `upkeepctl maintenance run recover", 5, same, fillsPages, false},
 		{"history", "`upkeepctl compaction ", 0, same, fillsPages, false},
 		{"data", "`upkeepctl compaction ", 0, strconv.Itoa, fillsPages, true},
-		{"tombstones", "`upkeepctl compaction ", 0, long, 0, true},
+		{"tombstones", "gives up no history", 0, long, 0, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
@@ -93,14 +94,16 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 				if !strings.Contains(advice, test.advice) {
 					t.Fatalf("the advice is %q", advice)
 				}
-				if strings.Contains(advice, "`upkeepctl compaction "+fmt.Sprint(m.Server().Revision())) {
+				if test.deleteAll || strings.Contains(advice, "`upkeepctl compaction "+fmt.Sprint(m.Server().Revision())) {
 					c.Compact(m.Server().Revision())
 				}
 				run := c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_RECOVER})
 				if run.State != schedulepb.Run_SUCCEEDED {
 					t.Fatalf("after the advice %q: %v", advice, run)
 				}
-				checkPromise(t, advice, m.Status().DbSize)
+				if !strings.Contains(advice, "again: run `upkeepctl maintenance policy set --quota") {
+					checkPromise(t, advice, m.Status().DbSize)
+				}
 				c.Put("k", "v")
 			})
 		})

@@ -134,7 +134,7 @@ func TestSaysWhyItCannotRecover(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		waiting := c.Leader().Maintenance().Waiting
 		if len(c.Alarms()) == 0 || len(waiting) != 1 || waiting[0].Kind != schedulepb.Kind_RECOVER ||
-			!strings.Contains(waiting[0].Reason, "no retention is configured") || !strings.Contains(waiting[0].Reason, "--quota-backend-bytes") {
+			!strings.Contains(waiting[0].Reason, "no retention is configured") {
 			t.Fatalf("alarms %v, waiting: %v", c.Alarms(), waiting)
 		}
 		// The members do not exceed their quotas at the same moment, so there may be several events.
@@ -149,7 +149,7 @@ func TestSaysWhyItCannotRecover(t *testing.T) {
 		c.Wait("the run to fail", func() bool {
 			for _, r := range c.Leader().Maintenance().Runs {
 				if r.Id == run.Run && r.State == schedulepb.Run_FAILED {
-					return strings.Contains(r.Message, "; compact with")
+					return strings.HasSuffix(r.Message, "\n"+statusOf(t, c).WayOut)
 				}
 			}
 			return false

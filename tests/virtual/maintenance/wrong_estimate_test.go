@@ -16,9 +16,9 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// TestRecoveryWaitsAfterUselessCopy gives the planner the outcomes of real defragmentations. Their sizes differ by a
+// TestRecoveryFailsAfterUselessCopy gives the planner the outcomes of real defragmentations. Their sizes differ by a
 // few pages, although the keys do not change.
-func TestRecoveryWaitsAfterUselessCopy(t *testing.T) {
+func TestRecoveryFailsAfterUselessCopy(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1), cluster.LogSegments(1<<20))
 		m := c.Leader()
@@ -32,8 +32,8 @@ func TestRecoveryWaitsAfterUselessCopy(t *testing.T) {
 		for range 5 {
 			c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
 			step := planWithWrongEstimate(m)
-			if step.Kind != schedulepb.Kind_DEFRAG || !strings.Contains(step.Blocked, "defragmented a moment ago") {
-				t.Fatalf("the next step is %+v, want a defragmentation that waits", step)
+			if !strings.Contains(step.Fail, "policy set --quota ") {
+				t.Fatalf("the next step is %+v, want the advice to raise the quota", step)
 			}
 		}
 	})
@@ -44,11 +44,13 @@ func TestRecoveryWaitsAfterUselessCopy(t *testing.T) {
 func planWithWrongEstimate(m *cluster.Member) maintenance.Proposal {
 	status := m.Status()
 	quota := status.DbSize * 100 / 95
+	packed := quota * 85 / 100
 	f := &schedulepb.Figures{
 		Member: status.Header.MemberId, IsLeader: true, NoSpace: true,
 		File: status.DbSize, InUse: status.DbSizeInUse, Quota: quota, DiskFree: 1 << 40,
 		Revision: status.Header.Revision, CompactRevision: m.Server().CompactRevision(),
-		Account: &schedulepb.Account{Packed: quota * 85 / 100},
+		Account:  &schedulepb.Account{Packed: packed, PackedRetained: packed, PackedData: packed},
+		Settings: m.Server().Figures().Settings,
 	}
 	return maintenance.RecoverPlanner{}.Plan(maintenance.PlanInput{
 		Now: time.Now(), State: m.Maintenance(), Policy: &schedulepb.Policy{}, Members: []*schedulepb.Figures{f},

@@ -70,7 +70,8 @@ export function Problem({ status, again }) {
   return html`<div class="problem" role="alert"><h2>▲ ${text}</h2>
     ${raised(status, "CORRUPT").length ? html`<p><${Marked} text=${status.way_out} /></p>` : html`
       <p>${running ? "The cluster is recovering." : `Recover ${compacts ? `deletes the history before revision ${revision}, ` : ""}defragments the full members one after the other, and clears the alarm.`}</p>
-      ${!running && failed?.state === "FAILED" && html`<p>The last attempt failed: <${Marked} text=${failed.message} /></p>`}
+      ${!running && failed?.state === "FAILED" && html`
+        <p>The last attempt failed: <${Marked} text=${failed.message.split("\n")[0]} /></p>`}
       <p class="actions"><button class="main" disabled=${running} onClick=${recover}>${running ? "Recovering…" : "Recover"}</button></p>
       ${!status.open && status.way_out?.split("\n").map((line) => html`
         <p class="muted"><${Marked} text=${line} /></p>`)}`}</div>`;

@@ -1,4 +1,4 @@
-package room
+package advice
 
 import (
 	"time"
@@ -7,11 +7,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance/window"
 )
 
-// This file says who else needs the history, for all advice that shortens the retention.
-
-// RetentionForBackups returns the shortest retention to advise under a policy, or 0 without incremental backups. Each
+// retentionForBackups returns the shortest retention to advise under a policy, or 0 without incremental backups. Each
 // of them needs the history since the previous one, even if it is late by an interval, or waits for its window.
-func RetentionForBackups(p *schedulepb.Policy) time.Duration {
+func retentionForBackups(p *schedulepb.Policy) time.Duration {
 	b := p.GetBackup()
 	if !b.GetEnabled() || b.Destination == "" || b.IncrementalInterval <= 0 {
 		return 0
@@ -33,14 +31,4 @@ func longestClosure(text string) (longest time.Duration) {
 		}
 	}
 	return longest
-}
-
-// CostToWatchers returns a sentence to append to the advice of a retention. It returns "" for five minutes or more,
-// which is as much as Kubernetes keeps.
-func CostToWatchers(retention time.Duration) string {
-	if retention >= 5*time.Minute {
-		return ""
-	}
-	return ". A watcher that is disconnected for more than " + TimeText(retention) +
-		" can then miss events, and has to read its keys again"
 }
