@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/term"
 	"google.golang.org/grpc/experimental"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/window"
@@ -51,6 +52,7 @@ func main() {
 		return memory.Limit()
 	}
 	p := program{prepare: prepare, start: startServer, notify: notifySystemd, watchdog: watchdogInterval(), stdout: os.Stdout, stderr: os.Stderr}
+	p.terminal = term.IsTerminal(int(os.Stdout.Fd()))
 	os.Exit(p.run(args, child.Environ()))
 }
 
@@ -88,6 +90,7 @@ type program struct {
 	notify         func(state string) // reports a state to the service manager
 	watchdog       time.Duration      // the service manager ends the process if it reports nothing for this time; 0 if it does not
 	stdout, stderr io.Writer
+	terminal       bool // stdout is a terminal
 }
 
 // run serves until a signal arrives or the member stops by itself, and returns the exit code.
@@ -99,6 +102,10 @@ func (p program) run(args, environ []string) int {
 	// later.
 	memoryErr := p.prepare()
 	cfg, err := config.Parse(args, environ)
+	if errors.Is(err, config.ErrHelp) && p.terminal && slices.Contains(args, "-h") {
+		fmt.Fprint(p.stdout, briefHelp)
+		return 0
+	}
 	if err != nil {
 		p.explain(err)
 		return config.ExitCode(err)
