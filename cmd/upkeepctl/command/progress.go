@@ -44,8 +44,8 @@ func bytesUnit(n int64) string { return humanize.Bytes(uint64(max(n, 0))) }
 
 // startProgress starts a progress line that names the operation.
 func (s *streams) startProgress(operation string, of unit) *progress {
-	file, ok := s.display(s.rawErr).(*os.File)
-	if !ok || !term.IsTerminal(int(file.Fd())) {
+	file := s.errorTerminal()
+	if file == nil {
 		return &progress{}
 	}
 	p := &progress{terminal: file, unit: of, operation: operation, begun: time.Now(), stop: make(chan struct{}), stopped: make(chan struct{})}
@@ -120,6 +120,13 @@ func (p *progress) setPhase(phase string, done, total int64) {
 	}
 	p.mu.Unlock()
 	p.set(done, total)
+}
+
+// rename replaces the name of the operation, for example with its result. The elapsed time stays.
+func (p *progress) rename(operation string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.operation = operation
 }
 
 // shows reports whether the progress is visible, which requires a terminal.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 	"golang.org/x/term"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -41,6 +40,14 @@ func (s *streams) display(stream io.Writer) io.Writer {
 		return struct{ io.Writer }{stream}
 	}
 	return stream
+}
+
+// errorTerminal returns the error stream if it is a terminal to which the output may adapt, and otherwise nil.
+func (s *streams) errorTerminal() *os.File {
+	if file, ok := s.display(s.rawErr).(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+		return file
+	}
+	return nil
 }
 
 // readLine reads a line of text from standard input. On Windows, the input may start with a byte order mark, or be
@@ -115,11 +122,4 @@ func (s *streams) isOutput(path string) bool {
 	out, err := file.Stat()
 	there, err2 := os.Stat(path)
 	return err == nil && err2 == nil && os.SameFile(out, there)
-}
-
-// logger returns a logger that writes JSON lines to the error stream, as etcd's client does.
-func (s *streams) logger() *zap.Logger {
-	enc := zap.NewProductionEncoderConfig()
-	enc.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02T15:04:05.000000Z0700")
-	return zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(enc), zapcore.AddSync(s.rawErr), zap.InfoLevel))
 }
