@@ -13,7 +13,8 @@ var demoFlags = []string{
 	"--upkeep-defrag-rule=free > 5MiB",
 }
 
-// demoSpeed makes an hour of five seconds, so the first minute shows two rounds of defragmentations.
+// demoSpeed makes an hour of five seconds, so the first minute shows two rounds of defragmentations. A
+// slow or busy machine falls behind: most of the work is the 3,600 rounds of heartbeats in each second.
 const demoSpeed = 720
 
 // useDemo applies --demo to the other options. The user's own clock and flags take precedence.
@@ -40,6 +41,6 @@ func speedText(speed float64) string {
 		return ""
 	}
 	hour := time.Duration(float64(time.Hour) / speed).Round(time.Millisecond)
-	return fmt.Sprintf("\nThe clock runs %g times as fast as yours: an hour passes in %v.\n"+
+	return fmt.Sprintf("\nThe clock runs up to %g times as fast as yours: an hour takes at least %v.\n"+
 		"Type clock 1 before you use leases or locks, or they expire too soon.\n", speed, hour)
 }

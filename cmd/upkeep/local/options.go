@@ -162,8 +162,8 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("no-console", &o.noConsole, "Do not serve the console.")
 	f.Add("logs", &o.logs, "Show all logs of the members; at the prompt, the logs command switches this on and off. "+
 		"With --json, write all logs to standard error.")
-	f.Add("demo", &o.demo, "Run a cluster that maintains itself under a load, in virtual time: an hour passes in five "+
-		"seconds, unless --clock sets another speed.")
+	f.Add("demo", &o.demo, "Run a cluster that maintains itself under a load, in virtual time: an hour takes five "+
+		"seconds or more, unless --clock sets another speed.")
 	f.Add("virtual", &o.Virtual, "Run the members in virtual time.")
 	f.Add("clock", &o.speed, "Speed of virtual time: 0 freezes it, except for requests that need time to pass; 1 is real time; 60 makes a "+
 		"minute of every second.")
