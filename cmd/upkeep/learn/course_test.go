@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 )
 
@@ -38,6 +39,19 @@ func TestCourse(t *testing.T) {
 	for name, want := range map[string]string{"lab/2": "rescue/overwritten", "lab/16": "lab/3", "lab/0": ""} {
 		if got := lessons.Next(name); got != want {
 			t.Errorf("%q follows %s, want %q", got, name, want)
+		}
+	}
+}
+
+// TestChaptersTakeUpTheirQuestions checks that a lab on the path of each chapter repeats its question, to answer it.
+func TestChaptersTakeUpTheirQuestions(t *testing.T) {
+	for _, c := range lessons.Course() {
+		asks := func(s lab.Step) bool { return strings.Contains(s.Text, "**"+c.Question+"** ") }
+		if !slices.ContainsFunc(c.Stops, func(name string) bool {
+			l, err := lessons.Find(name)
+			return err == nil && slices.ContainsFunc(l.Steps, asks)
+		}) {
+			t.Errorf("no lab of the chapter %q answers %q", c.Title, c.Question)
 		}
 	}
 }

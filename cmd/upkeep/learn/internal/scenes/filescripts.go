@@ -91,6 +91,26 @@ func largeValues(t *attempt) {
 	put(nil)
 	t.expect(file.pending < file.count(replaced)+held, "%d pages are still pending", file.pending)
 	t.say("The backup has ended, so the next commit has released its pages. A slow reader can make a file grow, but does not stop the writes.")
+	shrinkFile(t, file)
+}
+
+// shrinkFile shows that a compaction leaves the size of a file, and that a defragmentation reduces it.
+func shrinkFile(t *attempt, full *storage) {
+	t.maintain("compact", "compact")
+	compacted := t.readStorage()
+	t.expect(compacted.Pages >= full.Pages && 10*compacted.count(inUse) < full.Pages,
+		"%d of %d pages are in use after the compaction", compacted.count(inUse), compacted.Pages)
+	t.showStorage(compacted, "")
+	t.say("A compaction has deleted the seven old values. Their pages are free for later puts, " +
+		"but the file is as large as before.")
+	t.showStorage(compacted, "")
+	t.say("Why does it not shrink? A file can only be cut at its end. But pages in use can lie anywhere, " +
+		"and the tree finds them by their position.")
+	t.maintain("defrag", "defragment")
+	packed := t.readStorage()
+	t.expect(10*packed.Pages < full.Pages, "the new file has %d pages", packed.Pages)
+	t.showStorage(packed, "")
+	t.say("So a defragmentation builds a new tree in a new file, without the gaps. Only this returns space to the disk.")
 }
 
 // beginBackup requests a snapshot, and reads only its beginning. When end returns, the member has closed the snapshot.

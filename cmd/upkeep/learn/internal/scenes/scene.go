@@ -62,7 +62,8 @@ var scripts = []script{
 	{name: "revisions", title: "The life of a key", about: "A key is overwritten, deleted and put again.", members: 1, play: revisions},
 	{name: "compaction", title: "A compaction under a watcher", about: "Old changes are deleted while a client is offline.", members: 1, play: compaction},
 	{name: "full-database", title: "A full database", about: "One key fills the files of all members.", members: 3, quotaBytes: 8 << 20, play: fullDatabase},
-	{name: "storage", title: "The pages of a file", about: "How a value is found and saved on the disk.", members: 1, play: pagesOfFile},
+	{name: "storage", title: "The pages of a file", about: "How a value is saved, and why the file does not shrink.",
+		members: 1, play: pagesOfFile},
 	{
 		name: "defragmentation", title: "A defragmentation", about: "A new file is built while clients send requests.",
 		members: 1, play: defragmentation,

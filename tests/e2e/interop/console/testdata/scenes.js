@@ -109,6 +109,8 @@
     [/more than half of the file is unused/, () => strip("written") === "4 MiB" && unused() > 50],
     [/kept for the reader/, () => strip("kept") === "4 MiB"],
     [/has released its pages/, () => !all(".strip .kept").length],
+    [/deleted the seven old values|Why does it not shrink/, () => text(".tree").includes("revision 9") && unused() > 90],
+    [/a new tree in a new file/, () => text(".strip .aside").includes("file: 1.") && unused() < 20],
     [/much of this file is free/, () => share(document.querySelector(".file .used")) < 50 && !copying(1)],
     [/the copy grows/, () => copying(1)],
     [/wait in a queue/, () => copying(1) && requests(1, "waits").length === 4],
