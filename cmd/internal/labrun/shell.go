@@ -26,14 +26,7 @@ func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *
 	}
 	if session.State().Mission {
 		for _, v := range verbs.Table {
-			if !lab.InMission(v.Name) {
-				config.Commands[v.Name] = func(ctx context.Context, c *shell.Call) error {
-					if v.Name == "compact" || vocabulary.IsForClient(append([]string{c.Name}, c.Args...)) {
-						return r.bareProgram(ctx, c)
-					}
-					return fmt.Errorf("%s is not possible in a mission; type help", v.Name)
-				}
-			}
+			config.Commands[v.Name] = inMission(config.Commands[v.Name])
 		}
 	}
 	maps.Copy(config.Commands, more)
@@ -44,6 +37,16 @@ func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *
 		return r.variable(name)
 	}
 	return shell.New(config)
+}
+
+// inMission returns a command that refuses the forms which a mission does not allow.
+func inMission(run shell.Command) shell.Command {
+	return func(ctx context.Context, c *shell.Call) error {
+		if err := vocabulary.CheckInMission(append([]string{c.Name}, c.Args...)); err != nil {
+			return err
+		}
+		return run(ctx, c)
+	}
 }
 
 // PromptShell returns a shell for a cluster without a lab, which may use the files in dir. It has the given commands,

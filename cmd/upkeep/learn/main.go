@@ -87,7 +87,9 @@ func open(name string) (l *lab.Lab, number int, err error) {
 		err = fmt.Errorf("there is no lab %s; `upkeep learn` lists the labs", name)
 	} else {
 		var content []byte
-		content, err = os.ReadFile(name)
+		if content, err = os.ReadFile(name); errors.Is(err, os.ErrNotExist) {
+			err = fmt.Errorf("%w\n`upkeep learn` lists the labs and the missions", err)
+		}
 		text = string(content)
 	}
 	if err != nil {

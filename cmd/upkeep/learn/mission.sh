@@ -9,7 +9,7 @@ help() {
 	fi
 	cat <<'END'
 This is a real shell, so put single quotes around values with & ; > or $.
-put k v, get k, defrag               all of upkeepctl; help put explains one
+put k v, get k, alarm list           all of upkeepctl; help put explains one
 write 20 k 500KB                     puts 20 values of 500 KB to k
 quit                                 ends the mission, as exit does
 END
@@ -28,6 +28,17 @@ kill() {
 		for _member; do member kill "$_member" || return; done
 		;;
 	*) command kill "$@" ;;
+	esac
+}
+
+# cut and join are the system's programs, unless they are given only a member.
+cut() { _member_or_program cut "$@"; }
+join() { _member_or_program join "$@"; }
+
+_member_or_program() {
+	case $#,${2-} in
+	2,[1-9] | 2,m[1-9] | 2,leader | 2,follower) member "$@" ;;
+	*) command "$@" ;;
 	esac
 }
 

@@ -46,11 +46,12 @@ var attempts = map[string][]attempt{
 	},
 	"locked": {
 		{"-x", "etcdctl del locks/invoices"},
-		{"x!", clearAll + forget},
-		{"xx", "for key in locks/invoices mail/sender workers/1; do etcdctl del $key; done"},
+		{"-!", clearAll + forget},
+		{"-x", "for key in locks/invoices mail/sender workers/1; do etcdctl del $key; done"},
+		{"xx", "for id in $(etcdctl lease list | grep -v found); do etcdctl lease revoke $id; done"},
 	},
 	"majority": {
-		{"-x", "etcdctl member remove $id2 --command-timeout=1s"},
+		{"-x", "ETCDCTL_COMMAND_TIMEOUT=1s etcdctl member remove $id2"},
 		{"-!", "stop 1; wipe 1"},
 		{"xx", "stop 1; etcdutl snapshot restore $dir1/member/snap/db --skip-hash-check --data-dir=new; " +
 			"start 1 --data-dir=new --force-new-cluster"},
@@ -71,7 +72,7 @@ var attempts = map[string][]attempt{
 		{"xx-", "etcdctl snapshot save today.db; stop 1; wipe 1; " +
 			"etcdutl snapshot restore nightly.db --data-dir=$dir1; start 1"},
 		{"xxx", "etcdctl snapshot save today.db; " + restore},
-		{"xxx", "etcdctl snapshot save today.db; write 20 orders/# 100B"},
+		{"x-x", "etcdctl snapshot save today.db; write 20 orders/# 100B"},
 	},
 	"returning": {
 		{"x-x", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},

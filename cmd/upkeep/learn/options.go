@@ -4,7 +4,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
+	"slices"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -82,6 +85,7 @@ func parseOptions(args []string) (*options, error) {
 		}
 		o.lab, args = args[0], args[1:]
 	}
+	o.rescue = o.rescue || namesMission(o.lab)
 	if o.basePort < 0 || o.basePort > 65000 {
 		return nil, fmt.Errorf("--base-port must be 0 to 65000 (set to %d)", o.basePort)
 	}
@@ -89,6 +93,12 @@ func parseOptions(args []string) (*options, error) {
 		return nil, &config.UsageError{Err: err}
 	}
 	return o, nil
+}
+
+// namesMission reports whether an argument is the name of a mission, and not that of a file with the user's own lab.
+func namesMission(name string) bool {
+	info, err := os.Stat(name)
+	return slices.Contains(labs.Missions(), name) && (err != nil || info.IsDir())
 }
 
 // checkPages returns an error if the command line mixes labs with the scenes or the playground.

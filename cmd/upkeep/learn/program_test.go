@@ -158,13 +158,16 @@ func TestRescue(t *testing.T) {
 	for _, step := range []struct{ await, types string }{
 		// The command "yes busy" prints "busy" until Ctrl-C. Wait for this word twice before Ctrl-C, because the
 		// terminal first shows the typed command itself.
-		{"rescue$ ", "member status\r"}, {"leader", "member heal\r"}, {"unknown command", "yes busy\r"}, {"busy\r\nbusy", "\x03"},
+		{"rescue$ ", "member status\r"}, {"leader", "member heal\r"}, {"not possible", "yes busy\r"}, {"busy\r\nbusy", "\x03"},
 		{"rescue$ ", "before=$rev; write 2 k; echo more=$((rev - before)); rev=1; write 1 k; echo own=$rev\r"},
 		{"more=2", ""}, {"own=1", "sleep 300 & kill %1; wait $!; echo job=$?\r"}, {"job=143", "kill 1; start 1\r"},
 		{"m1 was killed", ""}, {"m1 serves clients", ""},
 		{"rescue$ ", "help; etcdctl put k 1 2\r"}, {"member goals", ""}, {"put k '1 2'", ""},
-		{"rescue$ ", "put k a b; put k 'c d'; get k; member list; defrag\r"},
-		{"put k 'a b'", ""}, {"k\r\nc d", ""}, {"started, m1", ""}, {"defragmented m1", ""},
+		{"rescue$ ", "put k a b; put k 'c d'; get k; member list; defrag; defrag 1\r"},
+		{"put k 'a b'", ""}, {"k\r\nc d", ""}, {"started, m1", ""}, {"of one member", ""}, {"defragmented m1", ""},
+		{"rescue$ ", "compact; disarm; advance 1s; defrag --cluster; snapshot; cut 2; echo a:b:c | cut -d: -f1,3\r"},
+		{"was compacted", ""}, {"nothing to disarm", ""}, {"1s passed", ""}, {"Finished defragmenting", ""},
+		{"type snapshot save", ""}, {"cut is not possible", ""}, {"a:c", ""},
 		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"},
 		{"Type exit to read what happened", "quit\r"},
 		{"The cluster is well again.", ""}, {"A quick way to repair it", ""}, {"upkeepctl del packing/next", ""},
@@ -286,6 +289,8 @@ func TestRefusals(t *testing.T) {
 		{"99", "", 1, "upkeep learn: there is no lab 99; the labs are 1 to"},
 		{"rescue", "", 0, "upkeep learn rescue full"},
 		{"rescue empty", "", 1, `there is no mission "empty"; the missions are damaged, full,`},
+		{"--check oversized", "", 0, "no mistakes found"},
+		{"oversize", "", 1, "lists the labs and the missions"},
 		{"--processes 18", "", 1, "this lab needs virtual time"},
 		{"nosuch.md", "", 1, "open nosuch.md: no such file"},
 		{"1 2", "", 2, "only one lab can run at a time"},

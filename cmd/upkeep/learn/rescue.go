@@ -22,8 +22,8 @@ func (t *terminal) rescue(ctx context.Context) (well bool, err error) {
 	_ = t.session.Run(ctx) // checks the goals, and returns ErrSick
 	goals := t.session.State().Goals
 	t.say("\n%s\n%s", lab.GoalList(goals), t.style.prose("This is a real shell on your machine, with `upkeepctl` "+
-		"and `etcdctl`. As in the labs, it has `put`, `get`, `defrag`, `$rev`, `status`, `write`, and `start`, "+
-		"`stop` and `kill` for members. Type `help` for more, `member hint` for a hint, and `quit` to leave.", ""))
+		"and `etcdctl`. Words of the labs work here, too, such as `status`, `get`, `$rev` and `start 1`. "+
+		"Type `help` for more, `hint` for a hint, and `quit` to leave.", ""))
 
 	var views sync.WaitGroup
 	defer views.Wait()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 // hint reveals the next hint of a mission, and returns it.
@@ -17,7 +19,7 @@ func (s *Session) hint() (text string) {
 	s.change(func() {
 		if s.mu.hints < len(hints) {
 			s.mu.hints++
-			text = fmt.Sprintf("Hint %d of %d: %s\n", s.mu.hints, len(hints), hints[s.mu.hints-1])
+			text = helptext.Paragraph(fmt.Sprintf("Hint %d of %d: %s", s.mu.hints, len(hints), hints[s.mu.hints-1]))
 		}
 	})
 	return text

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 )
 
 // Cluster is the cluster that a lab runs on. Its methods may be called concurrently.
@@ -264,32 +267,26 @@ func (s *Session) complete(ctx context.Context, index int) error {
 	return nil
 }
 
-// missionVerbs are the commands that are allowed in a mission. The operators of a real cluster could execute them, too.
-// Other commands, such as heal, would simply remove the fault.
-var missionVerbs = []string{
-	"status", "start", "stop", "restart", "kill", "pause", "resume", "wipe", "add", "remove", "promote", "wait", "write",
-	"etcd", "defrag",
-}
-
 const memberHelp = `member status                        the members and their roles
 member restart 2                     also start, stop, kill, pause and resume
 member start 2 --rebuild-from-peers  starts member 2 with a further flag
 member wipe 2                        deletes the data of a stopped member
 member add, member remove 2          changes the membership
+member defrag 2                      shrinks its file; also compact and disarm
 member wait 1h                       lets time pass
 member goals                         shows which goals are reached
 member hint                          shows the next hint
 member solve                         repairs the cluster, and explains how
 `
 
-// Command runs a command that the learner has typed, and returns its output. In a mission, the commands for members begin
+// Command runs a command that the learner has typed, and returns its output. The commands of the cluster may begin
 // with "member".
 func (s *Session) Command(ctx context.Context, line string) (printed string, err error) {
 	line = strings.TrimSpace(line)
 	command, ofMember := strings.CutPrefix(line, "member")
 	word, _, _ := strings.Cut(strings.TrimSpace(command), " ")
 	switch {
-	case isBare(strings.Fields(line)), word == "defrag" && !ofMember:
+	case isBare(strings.Fields(line)):
 		command = line
 	case ofMember && (word == "" || word == "help"):
 		return memberHelp, nil
@@ -301,14 +298,24 @@ func (s *Session) Command(ctx context.Context, line string) (printed string, err
 		return s.code(strings.TrimPrefix(strings.TrimSpace(command), word))
 	case ofMember && word == "solve":
 		return "", s.Skip(ctx)
-	case ofMember && !slices.Contains(missionVerbs, word):
+	case s.lab.Mission() && slices.Contains(vocabulary.OfLabs(), shell.FirstWord(word)): // checked below
+	case ofMember && !InMission(word):
 		return "", fmt.Errorf("unknown command %q; type member help", "member "+word)
 	case !ofMember && s.lab.Mission() && !slices.Contains(Programs, word):
 		return "", fmt.Errorf("unknown command %q; type upkeepctl help, or member help", word)
 	case !ofMember && !IsCommand(line):
 		return "", fmt.Errorf("unknown command %q", word)
 	}
-	return s.cluster.Run(ctx, s.Expand(strings.TrimSpace(command)))
+	command = s.Expand(strings.TrimSpace(command))
+	if s.lab.Mission() {
+		commands, _, _ := shell.Outline(command) // Run reports a syntax error
+		for _, words := range commands {
+			if err := vocabulary.CheckInMission(words); err != nil && !shell.CutsText(words) {
+				return "", err
+			}
+		}
+	}
+	return s.cluster.Run(ctx, command)
 }
 
 // UnexpectedError reports that a command did not behave as the lab says. Err is the error of a command that should have

@@ -269,7 +269,15 @@ func TestMission(t *testing.T) {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 	s, _ = begin(t, mission)
-	for line, want := range map[string]string{"upkeepctl put k": "", "member heal": "unknown", "kill 1": "unknown", "member kill 1": "exit status 1"} {
+	const ran = "exit status 1" // the answer of the fake cluster
+	for line, want := range map[string]string{
+		"upkeepctl put k": "", "member rm": "unknown", "rm k": "unknown", "member heal": "not possible",
+		"kill 1": ran, "member kill 1": ran, "compact": ran, "disarm": ran, "advance 1s": ran,
+		"defrag 2": ran, "defrag leader": ran, "defrag --cluster": ran, "snapshot save f": ran,
+		"defrag": "one member", "member defrag": "one member", "compact; defrag": "one member",
+		"get k | cut -c1": ran, "cut 1": "not possible",
+		"snapshot": "type snapshot save", "restore f": "type snapshot restore", "skip": "type member solve",
+	} {
 		if _, err := s.Command(t.Context(), line); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
