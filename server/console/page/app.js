@@ -13,5 +13,6 @@ export const App = createContext(null);
 //	call       (path, body, options) => response of the selected member
 //	perform    ({ line, same, early, run }) => whether run succeeded. line is the command line to show, and same means that etcdctl has
 //	           the same command. The result appears when the picture of replication has caught up with it, or at once if early is set
+//	performed  a value that changes whenever such an action has ended
 //	scale      the scale of the text
 export const useApp = () => useContext(App);

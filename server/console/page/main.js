@@ -98,6 +98,7 @@ function Page({ settings }) {
   const app = {
     settings, cluster, member, choose, suggest, call: ask, perform, ctl: settings.program, again, route, go,
     scale: [1, 1.25, 1.6][size],
+    performed: log.filter((e) => e.state !== "running").map((e) => e.id).join(),
   };
   return html`<${App.Provider} value=${app}>
     <header>

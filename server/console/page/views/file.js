@@ -46,21 +46,27 @@ export function File() {
   }, [alarmed?.id]);
 
   const inside = useRef();
-  useLayoutEffect(() => {
+  const scrollTo = (/** @type {string} */ part) => {
     const main = inside.current.closest("main");
     const distance = inside.current.getBoundingClientRect().top - main.getBoundingClientRect().top;
-    if (!route.query.page) main.scrollTop = route.part === "inside" ? main.scrollTop + distance : 0;
+    main.scrollTop = part === "inside" ? main.scrollTop + distance : 0;
+  };
+  useLayoutEffect(() => {
+    if (!route.query.page) scrollTo(route.part);
   }, [route.part, Boolean(days)]);
 
   // Next to the chart, the steps of a recovery would give away the answers of labs.
   const isLesson = settings.lab || isFramed, recovery = html`<${Recovery} key=${member?.number} />`;
   return html`<section class="view" aria-label="File"><${Stale} />
     <${Failure} error=${error} what="the files over time" />
-    <div class=${isLesson ? "" : "wide"}>
+    <div class=${isLesson ? "file-parts" : "file-parts wide"}>
       ${days?.members.length ? html`<${Chart} days=${days} selected=${member?.id} scale=${scale} />`
         : html`<p class="muted">${days === null ? "This member keeps no record of its file." : "Reading…"}</p>`}
-      ${!isLesson && recovery}</div>
-    <div ref=${inside}><${Storage} key=${member?.number} bytes=${present && fileOf(present)} /></div>
+      ${!isLesson && html`<div class="file-steps">${recovery}
+        <p class="actions"><span class="muted">Show</span>
+          <button onClick=${() => scrollTo("")}>↑ the chart</button>
+          <button onClick=${() => scrollTo("inside")}>↓ the pages</button></p></div>`}
+      <div ref=${inside}><${Storage} key=${member?.number} bytes=${present && fileOf(present)} /></div></div>
     <${OnceSeen} key=${member?.number}><div class="halves"><${Usage} />
       <div class="column"><${Writers} />${isLesson && recovery}</div></div></${OnceSeen}>
   </section>`;

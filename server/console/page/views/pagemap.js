@@ -6,6 +6,7 @@ import { endpoint } from "../shell.js";
 import { Failure, Line } from "../parts.js";
 
 const kinds = ["meta", "branch", "leaf", "overflow", "free"];
+const usualHeight = 160, largestCell = 16; // px; the map shares a screen of 720 px with the tree and the bar
 
 // PageMap shows the pages of the file as a map. changes has "written", "freed" or "" for each cell. asked is the number
 // of the page that is selected first, or undefined.
@@ -16,7 +17,8 @@ export function PageMap({ file, changes, asked }) {
   const [page, select] = useState(asked ?? null); // the selected page
   const cells = file.cells || [], each = Number(file.cell_pages || 1);
   const at = page === null ? null : Math.floor(page / each);
-  const cell = Math.max(6, Math.min(24, Math.floor(Math.sqrt(width * 260 * scale / Math.max(1, cells.length)))));
+  const fitting = Math.sqrt(width * usualHeight * scale / Math.max(1, cells.length));
+  const cell = Math.max(6, Math.floor(Math.min(largestCell * scale, fitting)));
   const across = Math.max(1, Math.floor(width / cell)), down = Math.ceil(cells.length / across);
 
   useLayoutEffect(() => {
@@ -86,7 +88,7 @@ function draw(canvas, cells, { changes, cell, across, down, width, at }) {
     paint.globalAlpha = pages ? 0.3 + 0.7 * fill : 1;
     const side = cell - gap;
     if (kind === "free") {
-      paint.lineWidth = changes[i] === "freed" ? 1.5 : 0.5;
+      paint.lineWidth = changes[i] === "freed" ? cell / 16 : 0.5; // thicker lines would look like a page in use
       paint.strokeStyle = changes[i] === "freed" ? colours.written : "gray";
       paint.stroke(new Path2D(`M${x + 1} ${y + 1}h${side - 2}v${side - 2}h${2 - side}Zl${side - 2} ${side - 2}`));
     } else {

@@ -22,6 +22,7 @@ const stories = new Map();
 
 const retries = isFramed ? 2 : 0; // a real cluster may never stand still
 const censusRest = 20; // counting the pages of a large file takes seconds, so it gets only this part of the time
+const longestRestPerMiB = 100; // ms; if a small file takes long, the machine was busy with something else
 // The picture of a busy member always lags a little. It gets a warning only if the next one is this late, in ms.
 const tolerated = 5000;
 const longestQuietRest = 10000; // ms; a longer rest leaves a picture that is old enough for the warning
@@ -30,32 +31,44 @@ const longestQuietRest = 10000; // ms; a longer rest leaves a picture that is ol
 export function Storage({ bytes }) {
   const app = useApp(), { number, id, name } = app.member ?? {};
   const rested = useRef(0); // the time at which the member may count its pages again
+  const isWanted = useRef(false); // whether the user has asked for a reading, which does not wait for that time
   const { value: story, error, again } = usePoll(async (/** @type {AbortSignal} */ signal) => {
     /** @type {import("../storage/read.js").Call} */
     const call = async (path, body) => {
       const begun = performance.now(), response = await app.call(path, body, { signal, timeout: 600000 });
-      if (path === "inspect/file" && !isFramed) rested.current = begun + censusRest * (performance.now() - begun);
+      if (path === "inspect/file" && !isFramed) {
+        const longest = longestRestPerMiB * Number(response.file_bytes) / 2 ** 20;
+        rested.current = begun + Math.min(censusRest * (performance.now() - begun), longest);
+      }
       return response;
     };
-    if (performance.now() < rested.current) return undefined;
+    if (performance.now() < rested.current && !isWanted.current) return undefined;
+    isWanted.current = false;
     const known = stories.get(number), get = await latestGet();
     const now = await readStorage(call, known?.now, get?.member === id ? get : undefined, retries);
     if (now !== known?.now && !signal.aborted) stories.set(number, extend(known, now));
     return stories.get(number);
   }, [], 1000, 1);
+  const refresh = () => {
+    isWanted.current = true;
+    again();
+  };
+  useEffect(() => {
+    if (story) refresh();
+  }, [app.performed]);
   // One reading can fail because the file changes meanwhile, so errors, too, count only if they last.
   const isBehind = Boolean(error) || !app.member?.raft || Boolean(story && lags(story, app.member, bytes));
   const isStale = useLasting(isBehind, story, rested.current) || !isRunning(app.member ?? {});
-  const get = (/** @type {string} */ key) => performGet(app, key).then(again);
+  const get = (/** @type {string} */ key) => performGet(app, key).then(refresh);
   const asked = app.route.query.page && Number(app.route.query.page); // by a link to a page
-  return html`<div class=${`storage-view ${isStale ? "outdated" : ""}`}>
+  return html`<div class=${`storage-view ${isStale ? "outdated" : ""}`} onClick=${isBehind ? refresh : undefined}>
     <h2 class="muted">Inside the file of ${name}</h2>
     <${Failure} error=${isStale || !story ? error : null} what="the pages of the file" />
     ${story ? html`<p class="latest" role="status">${isStale ? warning(story, name) : caption(story)}</p>
       <div class="parts"><${Index} ...${story} get=${get} /><${Tree} ...${story} />
         <${Space} ...${story} name=${name} /></div>
-      <div class="wide"><${PageMap} key=${asked} file=${story.now.pages.file} changes=${pageChanges(story)}
-        asked=${asked} /><${Buckets} file=${story.now.pages.file} /></div>`
+      <${PageMap} key=${asked} file=${story.now.pages.file} changes=${pageChanges(story)} asked=${asked} />
+      <${Buckets} file=${story.now.pages.file} />`
       : !error && html`<p class="muted">Reading the file…</p>`}
   </div>`;
 }

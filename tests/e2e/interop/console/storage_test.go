@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
 )
@@ -95,4 +96,40 @@ func storage(page *browser.Page) {
 	page.See("This picture is out of date")
 	page.Eval("window.fetch = direct; release()")
 	page.See("overwrites “way”")
+}
+
+// TestPagesFollowTheButtons checks what a class sees on a projector: a button, the bar and the map change together,
+// even after a slow answer.
+func TestPagesFollowTheButtons(t *testing.T) {
+	s := startStory(t, "--virtual", "--members=1")
+	s.Size(1280, 720, false)
+	s.Click("nav a", "File")
+	s.Wait("the map", `Boolean(document.querySelector("canvas.map"))`)
+	s.Click(".file-steps button", "the pages")
+	// The page's clock moves only while the member counts its pages, so a rest after that would never end.
+	s.Eval(`void (() => {
+		const direct = fetch;
+		let now = performance.now() + 1000;
+		performance.now = () => now;
+		window.fetch = async (path, options) => {
+			const response = await direct(path, options);
+			if (!options?.body?.includes('"cells"')) return response;
+			now += 2000;
+			return Response.json({ ...await response.json(), ...window.pretended });
+		};
+	})()`)
+	for _, revision := range []string{"11", "21"} { // a small file needs no rest
+		s.do("write(10, 64)", `command("advance 1s")`)
+		s.Wait("revision "+revision+" in the tree",
+			`[...document.querySelectorAll(".page-tree code b")].at(-1)?.textContent === "`+revision+`"`)
+	}
+	s.Eval("void (window.pretended = { file_bytes: 8 * 2 ** 30 })") // a large one does, until a click
+	s.do("write(1, 64)", `command("advance 1s")`)
+	s.See("of m1: 8.0 GiB")
+	s.Click(".steps button", "Compact")
+	s.See("just freed")
+	s.Wait("the button, the bar and the map on one screen", `[".steps button", ".account", "canvas.map"].every((it) => {
+		const [box, screen] = [it, "main"].map((name) => document.querySelector(name).getBoundingClientRect());
+		return box.top >= screen.top && box.bottom <= screen.bottom;
+	})`)
 }
