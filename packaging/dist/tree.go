@@ -63,14 +63,15 @@ func (r *release) fill(tree string, p platform) error {
 
 var (
 	pictureOfManual = regexp.MustCompile(`\]\((docs/[^)]+\.(?:png|svg))\)`)
-	pageOfManual    = regexp.MustCompile(`\]\(((?:docs/|[A-Z]+\.md)[^)]*)\)`)
+	fileOfSource    = regexp.MustCompile(`\]\(((?:[a-z]+/|[A-Z]+\.md)[^)]*)\)`)
 )
 
-// linkToRepository points the links of the README to the manual of this version in the repository, because the archives do not contain the manual.
+// linkToRepository points the links of the README to this version in the repository, because the archives contain
+// neither the manual nor the code.
 func linkToRepository(readme []byte, version string) []byte {
 	const repository = "https://github.com/upkeep-kv/upkeep/"
 	readme = pictureOfManual.ReplaceAll(readme, []byte("]("+repository+"raw/v"+version+"/$1)"))
-	return pageOfManual.ReplaceAll(readme, []byte("]("+repository+"blob/v"+version+"/$1)"))
+	return fileOfSource.ReplaceAll(readme, []byte("]("+repository+"blob/v"+version+"/$1)"))
 }
 
 // build compiles one of the programs. It is linked statically, so that it runs in an empty
