@@ -2,6 +2,7 @@ package links
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"os"
@@ -37,7 +38,7 @@ func (n *Network) memberOf(d *dialer) (name string, known bool) {
 
 // Prepare identifies the members at all open connections at once, while their data still flows. Call it before a cut,
 // a delay or a limit: each connection would otherwise stall for a lookup of its own. An error means that this machine
-// cannot tell the members apart, so that such a fault would break all links.
+// cannot tell the members apart, so that such a fault would hit all links or none.
 func (n *Network) Prepare() error {
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -66,13 +67,27 @@ func (n *Network) Prepare() error {
 	if pid, _ := owner(probe); pid != os.Getpid() {
 		return errors.New("the system does not show which process has opened a connection")
 	}
+	return identify(dialers, members, owner)
+}
+
+// identify names the dialers that are members. It returns an error if another process seems to dial for a member.
+func identify(dialers []*dialer, members map[int]string, owner ownerFunc) error {
+	silent, strangers := maps.Clone(members), false
 	for _, d := range dialers {
 		if d == nil {
 			continue
 		}
-		if pid, _ := owner(d.conn); members[pid] != "" {
+		switch pid, known := owner(d.conn); {
+		case members[pid] != "":
 			d.once.Do(func() { d.name, d.known = members[pid], true })
+			delete(silent, pid)
+		case known && pid != os.Getpid():
+			strangers = true
 		}
+	}
+	if names := slices.Sorted(maps.Values(silent)); strangers && len(names) > 0 {
+		return fmt.Errorf("another process seems to open the connections of %s "+
+			"(a script must start its server with exec)", names[0])
 	}
 	return nil
 }

@@ -59,3 +59,23 @@ func TestPrepare(t *testing.T) {
 		t.Error("Prepare succeeds although the system shows no connections")
 	}
 }
+
+// If a member's program is a script, its child has the connections, and a cut would miss them.
+func TestMemberBehindAScript(t *testing.T) {
+	member, child := os.Getpid()+1, os.Getpid()+2
+	for _, c := range []struct {
+		owners  []int
+		refused bool
+	}{{[]int{child}, true}, {[]int{member, child}, false}, {[]int{os.Getpid()}, false}, {nil, false}} {
+		var dialers []*dialer
+		pids := map[net.Conn]int{}
+		for _, pid := range c.owners {
+			conn := new(net.TCPConn)
+			dialers, pids[conn] = append(dialers, &dialer{conn: conn}), pid
+		}
+		err := identify(dialers, map[int]string{member: "m1"}, func(c net.Conn) (int, bool) { return pids[c], true })
+		if (err != nil) != c.refused {
+			t.Errorf("member %d, connections of %d: %v", member, c.owners, err)
+		}
+	}
+}

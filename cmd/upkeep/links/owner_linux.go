@@ -1,10 +1,12 @@
 package links
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"strings"
+	"syscall"
 )
 
 // socket has the decimal IDs of a socket and of its user. Once a process has closed the socket, both may be "0".
@@ -25,7 +27,10 @@ func FromThisUser(c net.Conn) bool {
 func (n *Network) owners(pids []int) (ownerFunc, error) {
 	byTarget := map[string]int{}
 	for _, pid := range pids {
-		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid)) // the process may have ended
+		fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) { // a process that ends causes other errors
+			return nil, err
+		}
 		for _, fd := range fds {
 			if target, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd.Name())); err == nil {
 				byTarget[target] = pid
