@@ -17,7 +17,9 @@ func observe(t *testing.T, b *Backend) *os.File {
 // If the backend kept another descriptor of the old file, it would count as a reader, and the file would be freed at
 // once. That delays the syncs of the WAL.
 func TestOldFileShrinksWithoutReaders(t *testing.T) {
-	t.Setenv("GOTMPDIR", "/dev/shm") // in a container, the usual directory is on an overlay
+	if unix.Access("/dev/shm", unix.W_OK) == nil {
+		t.Setenv("GOTMPDIR", "/dev/shm") // in a container, the usual directory is on an overlay
+	}
 	probe, err := os.CreateTemp(t.TempDir(), "")
 	must(t, err)
 	_, err = unix.FcntlInt(probe.Fd(), unix.F_SETLEASE, unix.F_WRLCK)

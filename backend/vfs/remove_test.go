@@ -6,13 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 )
 
 func TestShrink(t *testing.T) {
-	if runtime.GOOS == "linux" {
+	if info, err := os.Stat("/dev/shm"); err == nil && info.Mode().Perm() == 0o777 {
 		t.Setenv("GOTMPDIR", "/dev/shm") // in a container, the usual directory is on an overlay
 	}
 	path := filepath.Join(t.TempDir(), "f")

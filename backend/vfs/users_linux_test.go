@@ -20,7 +20,9 @@ func TestRemovalSparesReadersBelowAnOverlay(t *testing.T) {
 		must(t, os.Mkdir(dir+name, 0o700))
 	}
 	layers := fmt.Sprintf("lowerdir=%s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", dir)
-	must(t, unix.Mount("overlay", dir+"/merged", "overlay", 0, layers))
+	if err := unix.Mount("overlay", dir+"/merged", "overlay", 0, layers); err != nil {
+		t.Skipf("the test needs overlayfs: %v", err)
+	}
 	must(t, os.WriteFile(dir+"/merged/f", make([]byte, 2*shrinkBytes), 0o600))
 	f, err := os.Open(dir + "/upper/f")
 	must(t, err)

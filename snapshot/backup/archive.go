@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -48,4 +49,15 @@ func (i *Inventory) archivedRoots(t tree) map[*Manifest]*Manifest {
 		}
 	}
 	return roots
+}
+
+// archivedRivals returns the archived branches that have written since one of the tips began, so that an operator has
+// to choose. A branch that began later than that tip counts as its copy, and stops being a rival once it is outlasted.
+func (t tree) archivedRivals(tips tree) tree {
+	return slices.DeleteFunc(slices.Clone(t), func(b *listedBranch) bool {
+		return b.archived == nil || !slices.ContainsFunc(tips, func(tip *listedBranch) bool {
+			older := slices.ContainsFunc(tip.Forks, func(f Fork) bool { return strings.HasPrefix(f.Name, b.Name) })
+			return b.unreadableSince(tip) && (older || !tip.outlasts(b))
+		})
+	})
 }

@@ -76,7 +76,7 @@ func TestArchiveDoesNotChangeTheRetention(t *testing.T) {
 				return ids
 			}
 			want := removed(0)
-			for n := range len(a.backups) + 1 {
+			for n := range 7 { // the newest full backup stays readable
 				if got := removed(n); len(got) == 0 || !slices.Equal(got, want) {
 					t.Errorf("idle %v, %+v, %d archived: removes %v, want %v", idle, keep, n, got, want)
 				}
@@ -137,4 +137,48 @@ func TestArchivedFullBackup(t *testing.T) {
 		t.Errorf("the next backup continues %s", m.Parent)
 	}
 	restored(t, r, backup.Target{})
+}
+
+func TestArchiveMayHaveTheLastGoodBackup(t *testing.T) {
+	a := newArchive(t, false)
+	must(t, a.with().Record(t.Context(), a.backups[6], &backup.Verification{Error: "wrong hash"}))
+	for _, cold := range [][]*backup.Manifest{a.backups, a.backups[:6], a.backups[1:]} {
+		for _, keep := range []backup.Retention{{Count: 1}, {Age: time.Hour}, {Bytes: 1}} {
+			decisions, err := a.with(cold...).Prune(t.Context(), 0, keep, true)
+			must(t, err)
+			for _, d := range decisions {
+				if d.Remove && d.Backup.ID == a.backups[3].ID {
+					t.Errorf("%d archived: it is removed, because %s", len(cold), d.Reason)
+				}
+			}
+		}
+	}
+}
+
+func TestArchivedBranch(t *testing.T) {
+	w, production := inProduction(t)
+	drill := w.startCopy(production)
+	check := func(archived *modelCluster, want error) {
+		t.Helper()
+		a := &archive{Store: store(t, w.repository.Location())}
+		for _, b := range w.taken {
+			if b.of == archived {
+				a.cold = append(a.cold, b.ID)
+			}
+		}
+		last := w.last(production)
+		for _, target := range []backup.Target{{}, {Revision: last.ToRevision}, {ClusterID: uint64(last.ClusterID)}} {
+			if _, err := backup.NewRepository(a).PlanRestore(t.Context(), target); !errors.Is(err, want) {
+				t.Errorf("%+v: %v, want %v", target, err, want)
+			}
+		}
+	}
+	check(production, nil) // so far, the drill looks like a recovery
+	production.write("a=2")
+	w.days(1, production)
+	w.days(1, drill)
+	check(production, backup.ErrArchived)
+	check(drill, backup.ErrArchived)
+	w.days(3, production)
+	check(drill, nil)
 }

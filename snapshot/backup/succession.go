@@ -66,7 +66,7 @@ func (t tree) isOriginal(b, other *listedBranch) bool {
 }
 
 // outlasts reports whether b has taken two full backups since the last backup of other, or has continued for the grace
-// period. Both branches must have a head.
+// period. b must have a head.
 func (b *listedBranch) outlasts(other *listedBranch) bool {
 	end := slices.MaxFunc(other.backups, inTime).TakenAt
 	since := 0
@@ -107,11 +107,12 @@ func (t tree) offered() tree {
 	left := readable.without(func(b, other *listedBranch) bool {
 		return t.isOriginal(b, other) && !other.succeeds(b) && b.outlasts(other)
 	})
-	if tips := left.tips(); len(tips) == 1 {
-		return tips
+	tips := left.tips()
+	if len(tips) != 1 {
+		// Any of the tips may be a drill, so it stands only for the branches that it continues.
+		tips = left.without(left.continues)
 	}
-	// Any of the tips may be a drill, so it stands only for the branches that it continues.
-	return left.without(left.continues)
+	return append(tips, t.archivedRivals(tips)...)
 }
 
 // isNewest reports whether a restore takes b without asking.

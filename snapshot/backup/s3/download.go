@@ -28,7 +28,7 @@ func (s *store) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	d := &download{ctx: ctx, store: s, name: name}
 	// Send the first request now, so that Get returns an error if the object does not exist.
 	if _, err := s.try(ctx, d.open); err != nil {
-		return nil, s.explain("reading "+name, err)
+		return nil, s.withRetrieval(name, s.explain("reading "+name, err))
 	}
 	return d, nil
 }

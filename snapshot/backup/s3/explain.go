@@ -1,15 +1,19 @@
 package s3
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"net/url"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/upkeep-kv/upkeep/internal/shellword"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
@@ -28,9 +32,7 @@ func (s *store) explain(doing string, err error) error {
 	case "NoSuchKey":
 		return fmt.Errorf("%w: %s (%w)", backup.ErrNotExist, place, reason)
 	case "InvalidObjectState":
-		return fmt.Errorf("%s: %w (%w); retrieve it with `aws s3api restore-object --bucket %s --key %sNAME "+
-			"--restore-request Days=7` (with Intelligent-Tiering, '{}' instead of Days=7), which can take hours, "+
-			"and try again", place, backup.ErrArchived, reason, s.options.Bucket, s.options.Prefix)
+		return fmt.Errorf("%s: %w (%w)", place, backup.ErrArchived, reason)
 	}
 	if problem, remedy := s.advise(response); problem != "" {
 		return fmt.Errorf("%s: %s (%w); %s", place, problem, reason, remedy)
@@ -76,4 +78,40 @@ func (s *store) advise(r minio.ErrorResponse) (problem, remedy string) {
 			"check the endpoint, and put region=" + cmp.Or(r.Region, "NAME") + " into the location"
 	}
 	return "", ""
+}
+
+// withRetrieval adds the command that retrieves an object, if err says that it is archived.
+func (s *store) withRetrieval(name string, err error) error {
+	if !errors.Is(err, backup.ErrArchived) {
+		return err
+	}
+	command := fmt.Sprintf("aws s3api restore-object --bucket %s --key %s --restore-request Days=7",
+		s.options.Bucket, shellword.Quote(s.options.Prefix+name))
+	if s.options.Endpoint != amazon {
+		command += " --endpoint-url " + s.client().EndpointURL().String()
+	}
+	return fmt.Errorf("%w; retrieve it with `%s` (with Intelligent-Tiering, '{}' instead of Days=7), which can take "+
+		"hours, and try again", err, command)
+}
+
+// plainReasons is a transport that preserves the text of a refusal that is not in the format of S3, such as a proxy's.
+// The library would replace it with a standard text, unless it is in a certain header.
+type plainReasons struct{ http.RoundTripper }
+
+func (p plainReasons) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := p.RoundTripper.RoundTrip(r)
+	if err != nil || response.StatusCode < http.StatusBadRequest {
+		return response, err
+	}
+	const shownBytes = 512
+	body := bufio.NewReader(response.Body)
+	start, _ := body.Peek(shownBytes) // the body may be shorter
+	if text := strings.Join(strings.Fields(string(start)), " "); text != "" && !strings.Contains(text, "<Error") {
+		response.Header.Add("X-Minio-Error-Desc", strings.ToValidUTF8(text, ""))
+	}
+	response.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, response.Body}
+	return response, nil
 }

@@ -27,7 +27,7 @@ func TestAdviceKeepsTheReasonOfTheServer(t *testing.T) {
 		{"RequestTimeTooSkewed", "by an hour", "clocks"},
 		{"QuotaExceeded", "too many objects", "free some space"},
 		{"InvalidRegion", "not here", "region=NAME"},
-		{"InvalidObjectState", "on tape", "restore-object --bucket bucket --key prod/"},
+		{"InvalidObjectState", "on tape", "--key prod/a --restore-request Days=7 --endpoint-url http://127.0.0.1:1"},
 		{"KMS.DisabledException", "the key is disabled", "reading a"},
 	} {
 		s := scriptedStore(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -41,6 +41,15 @@ func TestAdviceKeepsTheReasonOfTheServer(t *testing.T) {
 		}
 		if errors.Is(err, backup.ErrArchived) != (c.code == "InvalidObjectState") {
 			t.Errorf("wrong kind of error: %v", err)
+		}
+	}
+}
+
+func TestReasonOfAProxy(t *testing.T) {
+	for _, status := range []int{http.StatusForbidden, http.StatusNotFound} {
+		s := scriptedStore(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "rule 7", status) })
+		if _, err := s.Get(t.Context(), "a"); !strings.Contains(fmt.Sprint(err), "rule 7") {
+			t.Errorf("status %d: %v", status, err)
 		}
 	}
 }

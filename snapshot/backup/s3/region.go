@@ -23,7 +23,7 @@ func (s *store) core() minio.Core { return minio.Core{Client: s.client().Client}
 // useRegion replaces the client, because the library cannot change the region of one.
 func (s *store) useRegion(region string) error {
 	options := s.access
-	options.Region = region
+	options.Region, options.Transport = region, plainReasons{options.Transport}
 	client, err := minio.New(s.options.Endpoint, &options)
 	if err != nil {
 		return err
