@@ -9,4 +9,6 @@ const (
 	// DetailInUse is Figures.InUse at the start or at the end, whichever is larger. So pages that were freed during the
 	// copy count as a change.
 	DetailInUse = "in-use"
+	// DetailStored is the sum of data and history at the start. Leases that end lower it, but may free no whole page.
+	DetailStored = "stored"
 )

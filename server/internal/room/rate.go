@@ -34,18 +34,19 @@ func (r *WriteRate) Note(written, quota int64) {
 	r.mu.marks = append(marks, writeMark{time.Now(), written})
 }
 
-// PerSecond returns the rate in bytes, or 0 if too little was written. The faster half of the window counts, because
-// the other may include an outage.
-func (r *WriteRate) PerSecond() float64 {
+// PerSecond returns the rate in bytes, or 0 if too little was written. The fastest quarter of the window counts,
+// because the others may include outages.
+func (r *WriteRate) PerSecond() (rate float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	marks := r.mu.marks
 	if len(marks) < 3 {
 		return 0
 	}
-	rate := func(from, to writeMark) float64 {
-		return float64(to.written-from.written) / max(to.at.Sub(from.at), time.Millisecond).Seconds()
+	quarter := (len(marks) + 2) / 4
+	for i, to := range marks[quarter:] {
+		from := marks[i]
+		rate = max(rate, float64(to.written-from.written)/max(to.at.Sub(from.at), time.Millisecond).Seconds())
 	}
-	middle := marks[len(marks)/2]
-	return max(rate(marks[0], middle), rate(middle, marks[len(marks)-1]))
+	return rate
 }

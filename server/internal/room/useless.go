@@ -8,25 +8,27 @@ import (
 )
 
 // UselessCopy reports whether a defragmentation would free nothing, whatever the estimate says. This is so if the last
-// one has freed nothing, and since then there has been no compaction, no growth of the file, and no newly freed pages.
-// last may be nil. Of the figures, only File, InUse and CompactRevision count.
+// one has freed nothing, and since then nothing was compacted or revoked, no page was freed, and the file has not
+// grown. last may be nil. Of the figures, only File, InUse, CompactRevision and Account count.
 func UselessCopy(last *schedulepb.Outcome, f *schedulepb.Figures) bool {
 	if last == nil || last.Result != schedulepb.Outcome_DONE {
 		return false
 	}
 	// Members of etcd and of early releases record no details. Their old free pages cannot be told from new ones, so
 	// only a large share counts.
-	compacted, freed := false, f.InUse < percent(last.SizeAfter, 100-hiddenGainPercent)
+	removed, freed := false, f.InUse < percent(last.SizeAfter, 100-hiddenGainPercent)
 	for _, detail := range last.Details {
 		n, err := strconv.ParseInt(detail.Value, 10, 64)
 		switch detail.Name {
 		case contract.DetailCompacted:
-			compacted = err != nil || n != f.CompactRevision
+			removed = removed || err != nil || n != f.CompactRevision
+		case contract.DetailStored:
+			removed = removed || f.Account.GetData()+f.Account.GetHistory() < percent(n, 99)
 		case contract.DetailInUse:
 			freed = f.InUse < n && differ(n, f.InUse)
 		}
 	}
-	return !compacted && !freed && !differ(last.SizeBefore, last.SizeAfter) && !differ(last.SizeAfter, f.File)
+	return !removed && !freed && !differ(last.SizeBefore, last.SizeAfter) && !differ(last.SizeAfter, f.File)
 }
 
 // differ reports whether two sizes differ by more than the few pages that a member's own records take or free.

@@ -94,8 +94,9 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 				if !strings.Contains(advice, test.advice) {
 					t.Fatalf("the advice is %q", advice)
 				}
-				if test.deleteAll || strings.Contains(advice, "`upkeepctl compaction "+fmt.Sprint(m.Server().Revision())) {
-					c.Compact(m.Server().Revision())
+				rev := m.Server().Revision()
+				if test.deleteAll || strings.Contains(advice, fmt.Sprint("`upkeepctl compaction ", rev)) {
+					c.Compact(rev)
 				}
 				run := c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_RECOVER})
 				if run.State != schedulepb.Run_SUCCEEDED {

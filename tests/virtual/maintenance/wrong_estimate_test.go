@@ -49,9 +49,10 @@ func planWithWrongEstimate(m *cluster.Member) maintenance.Proposal {
 		Member: status.Header.MemberId, IsLeader: true, NoSpace: true,
 		File: status.DbSize, InUse: status.DbSizeInUse, Quota: quota, DiskFree: 1 << 40,
 		Revision: status.Header.Revision, CompactRevision: m.Server().CompactRevision(),
-		Account:  &schedulepb.Account{Packed: packed, PackedRetained: packed, PackedData: packed},
+		Account:  &schedulepb.Account{Data: m.Server().Figures().Account.Data, Packed: packed},
 		Settings: m.Server().Figures().Settings,
 	}
+	f.Account.PackedRetained, f.Account.PackedData = packed, packed
 	return maintenance.RecoverPlanner{}.Plan(maintenance.PlanInput{
 		Now: time.Now(), State: m.Maintenance(), Policy: &schedulepb.Policy{}, Members: []*schedulepb.Figures{f},
 		Run:    &schedulepb.Run{Kind: schedulepb.Kind_RECOVER},
