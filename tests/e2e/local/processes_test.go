@@ -67,7 +67,8 @@ func TestMembersOfProcesses(t *testing.T) {
 		wantError(t, rpctypes.ErrCompacted)(client.Get(ctx, "k", clientv3.WithRev(old)))
 		wantError(t, rpctypes.ErrNoSpace)(client.Put(ctx, "k", "v"))
 		a.says(t,
-			"/status", "NOSPACE", "/disarm", "no alarm", "/advance?by=10ms", "passed", "/lead/2", "m2 is the leader", "/snapshot", "saved",
+			"/status", "NOSPACE", "/disarm", "disarmed the NOSPACE alarm", "/advance?by=10ms", "passed",
+			"/lead/2", "m2 is the leader", "/snapshot", "saved",
 			"/kill/1", "killed", "/start/1", "m1 serves", "/restart/1", "m1 serves", "/pause/3", "paused", "/resume/3", "continues",
 			"/pause/3", "paused", "/restart/3", "m3 serves",
 			"/cut/3", "cut off", "/slow-link/1?to=2&by=1ms", "take 1ms", "/heal", "no faults",
