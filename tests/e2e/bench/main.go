@@ -68,7 +68,7 @@ type contender struct {
 var (
 	allRows = []string{
 		"put", "get", "single", "kubernetes", "watch", "memory", "local",
-		"hash", "snapshot", "backup", "compaction", "defrag", "disk", "waits", "kept", "modest", "sick", "tests",
+		"hash", "snapshot", "backup", "compaction", "defrag", "disk", "waits", "kept", "toll", "modest", "sick", "tests",
 	}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"scale", "cloud", "overload", "sustained"}
@@ -93,6 +93,8 @@ round of a row takes about:
   disk          20 s, after 15 s to prepare a file of --file-size once
   waits         20 s, with the same file
   kept          a minute: compactions of 10,000 revisions among 10,000 keys, and among --keys
+  toll          --warmup, four times --duration, and 20 s: the rate of writers that never pause,
+                during a compaction and a defragmentation
   modest        twelve times --warmup and --duration, and a minute: maintenance under a light load,
                 also with slow syncs (needs strace) and beside busy loops
   sick          two minutes: the failures of a client with all endpoints, while one member of three
@@ -350,6 +352,7 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"hash", "snapshot", "backup", "compaction", "defrag"}, b.maintenance},
 		{[]string{"disk", "waits"}, b.disk},
 		{[]string{"kept"}, b.kept},
+		{[]string{"toll"}, b.toll},
 		{[]string{"modest"}, b.modest},
 		{[]string{"sick"}, b.sick},
 		{[]string{"tests"}, b.tests},

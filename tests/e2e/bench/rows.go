@@ -20,4 +20,6 @@ const (
 	metricDisk = "disk alone: longest sync ms"
 )
 
-func higherIsBetter(metric string) bool { return metric == metricRate || metric == metricEvents }
+func higherIsBetter(metric string) bool {
+	return metric == metricRate || metric == metricEvents || metric == metricKeptRate
+}
