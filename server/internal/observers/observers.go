@@ -54,6 +54,7 @@ type Set struct {
 	LeaderlessSince atomic.Int64
 	syncWarned      atomic.Int64 // time of the last log line about a slow sync, in Unix nanoseconds
 	syncs           recentSyncs
+	unappliedSyncs  atomic.Int64 // syncs of the log since an entry was last applied
 	// compacting is the job of the running compaction, or nil. It needs no lock, because only CompactionPiece uses it, which is never
 	// called concurrently.
 	compacting *maintainer.Job
@@ -64,6 +65,8 @@ const (
 	slowSync = time.Second
 	// slowSyncPause is the minimum time between two log lines about slow syncs.
 	slowSyncPause = 10 * time.Minute
+	// After stalledSyncs syncs of the log without an applied entry, the applier counts as stalled.
+	stalledSyncs = 4
 )
 
 // New returns the callbacks for a member that has no leader yet.
@@ -106,7 +109,7 @@ func (o *Set) Node(r *replica.State) raftnode.Observer {
 	return raftnode.Observer{
 		Event:            o.events(r),
 		LeaderChanged:    o.leaderChanged,
-		Applied:          func(uint64) { o.Changed() },
+		Applied:          o.applied,
 		ProposalsPending: m.ProposalsPending,
 		ProposalFailed:   m.ProposalFailed,
 		EntryCoalesced:   m.EntryProposed,
@@ -114,6 +117,11 @@ func (o *Set) Node(r *replica.State) raftnode.Observer {
 		ReadIndexFail:    m.ReadIndexFailed,
 		HeartbeatLate:    func(time.Duration) { m.HeartbeatSent(true) },
 	}
+}
+
+func (o *Set) applied(uint64) {
+	o.unappliedSyncs.Store(0)
+	o.Changed()
 }
 
 func (o *Set) leaderChanged(from, to uint64) {
@@ -269,7 +277,11 @@ func (o *Set) LogWritten(bytes int, took time.Duration) {
 
 // LogSynced is called after every sync of the log file.
 func (o *Set) LogSynced(took time.Duration) {
-	o.Governor.Synced(took)
+	// Package replica reports entries to the governor when it applies them, because only then is their kind known. If
+	// the applier stalls, clients may still be waiting for this log.
+	if o.unappliedSyncs.Add(1) >= stalledSyncs {
+		o.Governor.Synced(took)
+	}
 	o.Metrics.WALSynced(took)
 	now := time.Now()
 	o.syncs.add(took, now)
