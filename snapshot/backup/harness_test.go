@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/server/backups"
@@ -141,6 +142,7 @@ func state(t testing.TB, store *mvcc.Store, rev int64) string {
 
 func (m *member) options(r *backup.Repository, kind backup.Kind) backup.Options {
 	return backup.Options{
+		Pace:       pace.New(false), // sees no requests, so the steps of a backup overlap
 		Repository: r, Source: m.source, ClusterID: 0xc1, MemberID: 0xa1, MemberName: "m1", Kind: kind,
 		Verify: true, Compress: true, Scratch: filepath.Join(m.t.TempDir(), "scratch"),
 	}
