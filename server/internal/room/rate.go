@@ -18,6 +18,10 @@ type WriteRate struct {
 type writeMark struct {
 	at      time.Time
 	written int64
+	added   int64 // since the previous mark, or since the start
+	// burst means that a quarter of the quota has arrived at once, after the start or a pause. Note is called only for
+	// each commit, so it cannot tell how long these writes have taken.
+	burst bool
 }
 
 // Note records the size of all writes so far.
@@ -31,16 +35,22 @@ func (r *WriteRate) Note(written, quota int64) {
 	for len(marks) > 2 && written-marks[1].written >= quota/2 {
 		marks = marks[1:]
 	}
-	r.mu.marks = append(marks, writeMark{time.Now(), written})
+	var last writeMark
+	if len(marks) > 0 {
+		last = marks[len(marks)-1]
+	}
+	added := written - last.written
+	burst := added >= quota/4 && time.Since(last.at) > time.Second
+	r.mu.marks = append(marks, writeMark{time.Now(), written, added, burst})
 }
 
-// PerSecond returns the rate in bytes, or 0 if too little was written. The fastest quarter of the window counts,
-// because the others may include outages.
+// PerSecond returns the rate in bytes, or 0 if too little was written, or most of it in bursts. The fastest quarter of
+// the window counts, because the others may include outages.
 func (r *WriteRate) PerSecond() (rate float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	marks := r.mu.marks
-	if len(marks) < 3 {
+	if len(marks) < 3 || mostlyBursts(marks) {
 		return 0
 	}
 	quarter := (len(marks) + 2) / 4
@@ -49,4 +59,14 @@ func (r *WriteRate) PerSecond() (rate float64) {
 		rate = max(rate, float64(to.written-from.written)/max(to.at.Sub(from.at), time.Millisecond).Seconds())
 	}
 	return rate
+}
+
+func mostlyBursts(marks []writeMark) bool {
+	var bursts, all int64
+	for _, m := range marks {
+		if all += m.added; m.burst {
+			bursts += m.added
+		}
+	}
+	return 2*bursts > all
 }

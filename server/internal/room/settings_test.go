@@ -33,3 +33,17 @@ func TestWriteRateIgnoresAnOutage(t *testing.T) {
 		}
 	})
 }
+
+// A burst fits into one commit. The few writes after it must not pass for the rate that has filled the file.
+func TestWriteRateAfterABurst(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var r WriteRate
+		for second := range int64(100) {
+			r.Note(50_000+1000*second, 100_000)
+			if got := r.PerSecond(); second < 40 && got != 0 || second > 60 && got != 1000 {
+				t.Fatalf("%d seconds after the burst, the rate is %v", second, got)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
