@@ -17,7 +17,8 @@ func TestOnlyATerminalGetsTheBriefHelp(t *testing.T) {
 		var out strings.Builder
 		p := program{prepare: func() error { return nil }, stdout: &out, terminal: c.terminal}
 		code := p.run([]string{c.flag}, nil)
-		if code != 0 || !strings.HasPrefix(out.String(), "Usage:") || exceedsScreen.MatchString(out.String()) == c.brief {
+		if code != 0 || !strings.HasPrefix(out.String(), "Usage:") ||
+			exceedsScreen.MatchString(out.String()) == c.brief {
 			t.Errorf("%+v: exit code %d after\n%s", c, code, &out)
 		}
 	}

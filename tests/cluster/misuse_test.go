@@ -53,9 +53,7 @@ func TestMisuseIsExplained(t *testing.T) {
 		{"a wait that never ends", func(c *cluster.Cluster) { c.Wait("doomsday", func() bool { return false }) },
 			[]string{"timed out after 1m0s waiting for doomsday", "m2 is running with leader m"}},
 		{"an alarm that is not raised", func(c *cluster.Cluster) {
-			m := c.Member(1)
-			m.SetQuota(1)
-			m.WaitAlarm(pb.AlarmType_NOSPACE, true)
+			c.Member(1).RaiseAlarm(pb.AlarmType_NOSPACE)
 			c.WaitAlarm(pb.AlarmType_CORRUPT)
 		}, []string{"waiting for alarm CORRUPT of any member", "alarm NOSPACE of m1"}},
 		{"client without a running member", func(c *cluster.Cluster) {

@@ -158,7 +158,8 @@ func TestRescue(t *testing.T) {
 	for _, step := range []struct{ await, types string }{
 		// The command "yes busy" prints "busy" until Ctrl-C. Wait for this word twice before Ctrl-C, because the
 		// terminal first shows the typed command itself.
-		{"rescue$ ", "member status\r"}, {"leader", "member heal\r"}, {"not possible", "yes busy\r"}, {"busy\r\nbusy", "\x03"},
+		{"rescue$ ", "member status\r"}, {"leader", "member heal\r"}, {"not possible", "yes busy\r"},
+		{"busy\r\nbusy", "\x03"},
 		{"rescue$ ", "before=$rev; write 2 k; echo more=$((rev - before)); rev=1; write 1 k; echo own=$rev\r"},
 		{"more=2", ""}, {"own=1", "sleep 300 & kill %1; wait $!; echo job=$?\r"}, {"job=143", "kill 1; start 1\r"},
 		{"m1 was killed", ""}, {"m1 serves clients", ""},
