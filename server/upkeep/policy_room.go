@@ -102,7 +102,7 @@ func roomRemarks(before *schedulepb.Policy, in maintenance.PlanInput) (remarks [
 func retentionRemark(before, after *schedulepb.Policy, f *schedulepb.Figures) string {
 	switch old, keep := room.RetentionUnder(before, f), room.RetentionUnder(after, f); {
 	case old.Enabled() && !keep.Enabled():
-		undo := fmt.Sprintf("To undo this, run `upkeepctl maintenance policy set --retention %s`.", old.String())
+		undo := "To undo this, run " + room.Change{Retention: old.Period}.Command() + "."
 		if old.Period == 0 { // the policy cannot count revisions
 			undo = "To start it again, set a --retention above 0, or reset the policy."
 		}
