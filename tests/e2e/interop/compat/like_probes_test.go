@@ -58,16 +58,17 @@ func awaitAlarm(c scenario.Client) (pb.AlarmType, error) {
 	return pb.AlarmType_NONE, nil
 }
 
-// space is the probe `space`. It says whether the status shows more than half of the file as free.
+// space is the probe `space`. It says whether the status counts the 2 MB that a script has written as in use. Their
+// share of the file would not tell, because the file's size depends on the timing of earlier commits.
 func space(c scenario.Client, _ []string) (string, error) {
 	var s pb.StatusResponse
 	if err := c.Call("Maintenance/Status", &pb.StatusRequest{}, &s); err != nil {
 		return "", err
 	}
-	if s.DbSizeInUse < s.DbSize/2 {
-		return "mostly free", nil
+	if s.DbSizeInUse < 1_000_000 {
+		return "freed", nil
 	}
-	return "mostly in use", nil
+	return "still in use", nil
 }
 
 // outlast is the probe `outlast COMMAND`. It describes how a command ends a watch. The load of the machine can only
