@@ -146,14 +146,18 @@ func TestSaysWhyItCannotRecover(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		var message string
 		c.Wait("the run to fail", func() bool {
 			for _, r := range c.Leader().Maintenance().Runs {
 				if r.Id == run.Run && r.State == schedulepb.Run_FAILED {
-					return strings.HasSuffix(r.Message, "\n"+statusOf(t, c).WayOut)
+					message = r.Message
 				}
 			}
-			return false
+			return message != ""
 		})
+		if advice := statusOf(t, c).WayOut; !strings.HasSuffix(message, "\n"+advice) {
+			t.Errorf("the run has failed with\n%s\nbut the status says\n%s", message, advice)
+		}
 		c.Compact(c.Leader().Server().Revision())
 		c.WaitFor(10*time.Minute, "the alarms to be disarmed", func() bool { return len(c.Alarms()) == 0 })
 		c.Put("again", "v")
