@@ -182,3 +182,22 @@ func TestArchivedBranch(t *testing.T) {
 	w.days(3, production)
 	check(drill, nil)
 }
+
+// Backups resume after so long a pause that all earlier ones are archived, and the writes in between are compacted.
+// Once the operator has retrieved the archive, a restore into that gap must not take the last state before it.
+func TestGapAfterArchivedBackups(t *testing.T) {
+	a := newArchive(t, false)
+	last := a.backups[8]
+	lost := backup.Sample{Time: last.TakenAt.Add(time.Hour), Revision: a.member.write("a=lost")}
+	a.member.known = []backup.Sample{lost}
+	a.member.compact(a.member.write("a=new"))
+	o := a.member.options(a.with(a.backups...), backup.Incremental)
+	o.Claim = &backup.Claim{Memory: last.Memory()}
+	_, err := backup.Run(t.Context(), o)
+	must(t, err)
+	if plan, err := a.with().PlanRestore(t.Context(), backup.Target{At: lost.Time.Add(time.Hour)}); err == nil {
+		t.Errorf("the restore takes revision %d, but the cluster had %d", plan.Revision, lost.Revision)
+	} else if !errors.Is(err, backup.ErrNotHeld) {
+		t.Error(err)
+	}
+}
