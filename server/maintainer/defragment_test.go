@@ -58,6 +58,9 @@ func TestOutcomeOfDefragmentation(t *testing.T) {
 			if err != nil || got.HashKv != want.Hash || got.HashRevision != want.HashRevision {
 				t.Errorf("got %v, but the new file has %+v (%v)", got, want, err)
 			}
+			if outcome.Result != schedulepb.Outcome_DONE { // room.UselessCopy ignores other outcomes
+				t.Errorf("without a task, the result is %v", outcome.Result)
+			}
 			if got := maintenance.Parameter(outcome.Details, contract.DetailCompacted); got != "-1" {
 				t.Errorf("the compacted revision at the start is %q, want -1", got)
 			}
