@@ -88,16 +88,32 @@ func (b *Budget) EndSmall(bytes int64) { b.brief.Add(-bytes) }
 // TryReserve reserves memory for a small response that was already read. It never blocks, and returns nil if there is no room. Most of the
 // time, a small response need not wait for large ones.
 func (b *Budget) TryReserve(client Client, bytes int64) *Reservation {
+	if b.takeUnlisted(bytes) {
+		return &Reservation{budget: b, client: client, bytes: bytes, unlisted: true}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.line.len() > 0 && b.small+bytes > b.mostSmall() || b.usedLocked()+bytes > b.total.Load() {
+	if (b.line.len() > 0 && b.small+bytes > b.mostSmall()) || b.used()+bytes > b.total.Load() {
 		return nil
 	}
 	r := &Reservation{budget: b, client: client, bytes: bytes, small: true}
-	b.answers += bytes
+	b.answers.Add(bytes)
 	b.small += bytes
 	b.reserved[r] = struct{}{}
 	return r
+}
+
+// takeUnlisted reserves memory for an unlisted response, and reports whether that is allowed.
+func (b *Budget) takeUnlisted(bytes int64) bool {
+	if b.inLine.Load() > 0 {
+		return false
+	}
+	total := b.total.Load()
+	if b.unlisted.Add(bytes) <= total/unlistedShare && b.used() <= total {
+		return true
+	}
+	b.give(&b.unlisted, bytes)
+	return false
 }
 
 // TryReserveSpare reserves memory that a response can do without, such as a piece of its compressed copy. It never blocks, and returns nil
@@ -105,11 +121,11 @@ func (b *Budget) TryReserve(client Client, bytes int64) *Reservation {
 func (b *Budget) TryReserveSpare(client Client, bytes int64) *Reservation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.line.len() > 0 || b.usedLocked()+bytes > b.total.Load() {
+	if b.line.len() > 0 || b.used()+bytes > b.total.Load() {
 		return nil
 	}
 	r := &Reservation{budget: b, client: client, bytes: bytes, spare: true}
-	b.answers += bytes
+	b.answers.Add(bytes)
 	b.reserved[r] = struct{}{}
 	return r
 }
@@ -127,7 +143,7 @@ func (b *Budget) admitLocked() {
 		b.line.serve(r)
 		b.reading++
 		r.reading, r.since = true, time.Now()
-		b.answers += r.bytes
+		b.answers.Add(r.bytes)
 		b.reserved[r] = struct{}{}
 		close(r.granted)
 	}
@@ -136,5 +152,5 @@ func (b *Budget) admitLocked() {
 // fitsLocked reports whether there is memory for r. A request always fits if no other response uses memory, except for a few small ones.
 // Without this rule, a waiting request that is larger than the budget after a Resize would block all others until its deadline.
 func (b *Budget) fitsLocked(r *Reservation) bool {
-	return b.answers == b.small && b.small <= b.mostSmall() || b.usedLocked()+r.bytes <= b.total.Load()
+	return (b.answers.Load() == b.small && b.small <= b.mostSmall()) || b.used()+r.bytes <= b.total.Load()
 }

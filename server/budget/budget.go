@@ -17,6 +17,8 @@ const (
 	// While requests wait, small responses may still use 1/smallShare of the budget without waiting. The same limit applies separately to the
 	// small responses that are being read, and to the waiting requests themselves.
 	smallShare = 10
+	// Unlisted responses may use 1/unlistedShare of the budget.
+	unlistedShare = 50
 	// waitingBytes is the approximate memory of a waiting request. Most of it is the stack of its goroutine.
 	waitingBytes = 12 << 10
 )
@@ -43,17 +45,18 @@ type Client struct {
 
 // Budget manages the memory for the requests of all clients, and the processors for large reads. All methods are safe for concurrent use.
 //
-// Invariants: the memory in use is the sum of the fields answers, queues and kept. If requests wait, the first one lacks either memory or a
-// processor.
+// Invariants: the memory in use is the sum of the fields answers, unlisted, queues and kept. If requests wait, the
+// first one lacks either memory or a processor.
 type Budget struct {
-	total  atomic.Int64 // size of the budget; Resize changes it
-	queues atomic.Int64
-	kept   atomic.Int64 // memory that Keep has reserved
-	inLine atomic.Int64 // number of waiting requests
-	brief  atomic.Int64 // memory that BeginSmall has granted; not included in answers
+	total    atomic.Int64 // size of the budget; Resize changes it
+	answers  atomic.Int64 // memory of the responses in reserved; changed only under mu
+	unlisted atomic.Int64 // memory of the other responses
+	queues   atomic.Int64
+	kept     atomic.Int64 // memory that Keep has reserved
+	inLine   atomic.Int64 // number of waiting requests
+	brief    atomic.Int64 // memory that BeginSmall has granted; not included in answers
 
 	mu         sync.Mutex
-	answers    int64 // memory of responses
 	small      int64 // the part of answers that TryReserve has granted
 	processors int   // number of processors that large reads may use; Resize updates it
 	reading    int   // number of requests that have a processor
@@ -95,7 +98,9 @@ func (b *Budget) mostQueues() int64 { return b.total.Load() / queueShare }
 // mostSmall returns the memory that small responses may use while requests wait.
 func (b *Budget) mostSmall() int64 { return b.total.Load() / smallShare }
 
-func (b *Budget) usedLocked() int64 { return b.answers + b.queues.Load() + b.kept.Load() }
+func (b *Budget) used() int64 {
+	return b.answers.Load() + b.unlisted.Load() + b.queues.Load() + b.kept.Load()
+}
 
 // Stats describes a budget. The counters start at zero when the budget is created.
 type Stats struct {
@@ -113,7 +118,7 @@ func (b *Budget) Stats() Stats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return Stats{
-		Total: b.total.Load(), Answers: b.answers, Queues: b.queues.Load() + b.kept.Load(), Waiting: b.line.len(),
-		Waited: b.waited, Refused: b.refused, Dropped: b.dropped,
+		Total: b.total.Load(), Answers: b.answers.Load() + b.unlisted.Load(), Queues: b.queues.Load() + b.kept.Load(),
+		Waiting: b.line.len(), Waited: b.waited, Refused: b.refused, Dropped: b.dropped,
 	}
 }

@@ -435,3 +435,66 @@ func TestProcessorLimitChanges(t *testing.T) {
 	(<-granted).Release()
 	(<-granted).Release()
 }
+
+// A member that has memory to spare serves small responses without the lock that all requests share.
+func TestSmallResponsesNeedNoLock(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := newBudget(100 << 20)
+		connection, disconnect := context.WithCancel(t.Context())
+		b.mu.Lock()
+		r := b.TryReserve(Client{Lifetime: connection}, 60<<10)
+		piece := r.Split(40 << 10)
+		r.Release()
+		piece.Send(30 << 10)
+		piece.Give(10 << 10)
+		b.mu.Unlock()
+		if got := b.Stats().Answers; got != 20<<10 {
+			t.Errorf("%d bytes in use, want 20 KiB", got)
+		}
+		disconnect()
+		synctest.Wait()
+		if got := b.Stats().Answers; got != 0 {
+			t.Errorf("%d bytes in use after the connection has closed", got)
+		}
+	})
+}
+
+// The client of an unlisted response cannot be disconnected, so no request may depend on its memory for long.
+func TestUnlistedResponsesBlockNobody(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b, v := newBudget(1000), &visits{}
+		small := b.TryReserve(Client{Connection: 1}, 20)
+		first := <-v.request(t, b, Client{Connection: 2}, "a", 500)
+		second := v.request(t, b, Client{Connection: 3}, "b", 490)
+		if got := v.take(); got != "[a]" {
+			t.Errorf("granted %s, although small responses count for the budget", got)
+		}
+		small.Release()
+		if got := v.take(); got != "[b]" {
+			t.Errorf("granted %s after the small response was released, want [b]", got)
+		}
+		first.Release()
+		(<-second).Release()
+
+		b.TryReserve(Client{Connection: 1}, 20) // its client stalls
+		b.Keep(300)
+		v.request(t, b, Client{Connection: 2}, "c", 700)
+		if got := v.take(); got != "[c]" {
+			t.Errorf("granted %s beside a stalled client, want [c]", got)
+		}
+	})
+}
+
+func BenchmarkSmallResponse(b *testing.B) {
+	budget := New(400 << 20)
+	b.RunParallel(func(pb *testing.PB) {
+		connection, disconnect := context.WithCancel(b.Context())
+		defer disconnect()
+		for pb.Next() {
+			r := budget.TryReserve(Client{Lifetime: connection}, 12<<10)
+			r.Send(12 << 10)
+			r.Give(4 << 10)
+			r.Give(8 << 10)
+		}
+	})
+}

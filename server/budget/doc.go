@@ -27,6 +27,13 @@
 // If the JSON gateway cannot stream a response, it converts the response as a whole, and keeps several copies. Their
 // memory is released only when the client of the gateway has received everything.
 //
+// # Unlisted responses
+//
+// To find slow clients, the budget lists the responses under one lock. That lock would limit the reads of small
+// responses on a member with many processors (BenchmarkSmallResponse). So while no request waits, such responses are
+// only counted. A slow client is not disconnected for these unlisted responses. They may therefore take only a fiftieth
+// of the budget, and a waiting request starts at the latest when the listed responses are sent.
+//
 // # Queues
 //
 // The budget also covers the events for watchers, until their clients have received them, and the proposals queued for the

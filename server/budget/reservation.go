@@ -2,19 +2,22 @@ package budget
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
 // Reservation is the memory for one response and, until the response has been read, a processor. Very small responses need no
 // reservation, and have a nil *Reservation, on which FreeProcessor and Release do nothing.
 type Reservation struct {
-	budget  *Budget
-	client  Client
-	granted chan struct{} // closed when the reservation is granted; nil if small or spare
-	small   bool          // granted by TryReserve
-	spare   bool          // granted by TryReserveSpare
+	budget   *Budget
+	client   Client
+	granted  chan struct{} // closed when the reservation is granted; nil unless it comes from Reserve or Admit
+	unlisted bool          // granted by TryReserve, and not in Budget.reserved; see the package comment
+	small    bool          // granted by TryReserve otherwise
+	spare    bool          // granted by TryReserveSpare
 
-	// The fields below are guarded by Budget.mu.
+	// own guards the fields below if the reservation is unlisted, and Budget.mu otherwise. own is taken first.
+	own     sync.Mutex
 	bytes   int64     // bytes not yet released
 	reading bool      // whether the request has a processor
 	since   time.Time // time at which the request received the processor
@@ -30,16 +33,33 @@ type Reservation struct {
 	outlive func() bool
 }
 
+func (r *Reservation) lock() {
+	if r.unlisted {
+		r.own.Lock()
+	} else {
+		r.budget.mu.Lock()
+	}
+}
+
+// unlock ends a change of the reservation, which may have made room for waiting requests.
+func (r *Reservation) unlock() {
+	if r.unlisted {
+		r.own.Unlock() // giveLocked has admitted them
+		return
+	}
+	r.budget.admitLocked()
+	r.budget.mu.Unlock()
+}
+
 // FreeProcessor releases the processor, but keeps the memory. Call it before proposing a command that returns keys. These are read when the
 // command is applied, and until then the request would keep the processor, even while the proposal waits for a leader.
 func (r *Reservation) FreeProcessor() {
 	if r == nil {
 		return
 	}
-	r.budget.mu.Lock()
-	defer r.budget.mu.Unlock()
+	r.lock()
+	defer r.unlock()
 	r.freeProcessorLocked()
-	r.budget.admitLocked()
 }
 
 // Send must be called when the response is complete. bytes is the size of the response. Send releases the memory that
@@ -50,9 +70,8 @@ func (r *Reservation) FreeProcessor() {
 // during the read can run before the next large one. This shortens the longest waits of small requests by a fifth, and
 // does not reduce the throughput of large reads.
 func (r *Reservation) Send(bytes int64) {
-	b := r.budget
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	r.lock()
+	defer r.unlock()
 	r.noteProgressLocked()
 	if took := r.progress.Sub(r.since); r.reading && took > 0 {
 		time.AfterFunc(took, r.FreeProcessor)
@@ -67,7 +86,6 @@ func (r *Reservation) Send(bytes int64) {
 	if r.client.Lifetime != nil && r.bytes > 0 {
 		r.outlive = context.AfterFunc(r.client.Lifetime, r.Release)
 	}
-	b.admitLocked()
 }
 
 // Split moves a part of the memory to a new reservation, for a response that is sent in pieces. Reserving memory for each piece instead could
@@ -76,25 +94,27 @@ func (r *Reservation) Split(bytes int64) *Reservation {
 	if r == nil {
 		return nil
 	}
-	r.budget.mu.Lock()
-	defer r.budget.mu.Unlock()
-	part := &Reservation{budget: r.budget, client: r.client, small: r.small, bytes: min(bytes, r.bytes)}
+	r.lock()
+	defer r.unlock()
+	part := &Reservation{budget: r.budget, client: r.client, small: r.small, unlisted: r.unlisted}
+	part.bytes = min(bytes, r.bytes)
 	part.client.Copies = 0 // a gateway forwards each piece before it receives the next one
 	r.bytes -= part.bytes
-	r.budget.reserved[part] = struct{}{}
+	if !part.unlisted {
+		r.budget.reserved[part] = struct{}{}
+	}
 	return part
 }
 
 // Give releases the memory of a part that the client has received. If a gateway has received it, the memory stays reserved.
 func (r *Reservation) Give(bytes int64) {
-	r.budget.mu.Lock()
-	defer r.budget.mu.Unlock()
+	r.lock()
+	defer r.unlock()
 	r.noteProgressLocked()
 	if r.client.Copies > 0 {
 		return
 	}
 	r.giveLocked(bytes)
-	r.budget.admitLocked()
 }
 
 // Release releases the processor and all memory. It may be called more than once.
@@ -102,11 +122,10 @@ func (r *Reservation) Release() {
 	if r == nil {
 		return
 	}
-	r.budget.mu.Lock()
-	defer r.budget.mu.Unlock()
+	r.lock()
+	defer r.unlock()
 	r.freeProcessorLocked()
 	r.giveLocked(r.bytes)
-	r.budget.admitLocked()
 }
 
 func (r *Reservation) freeProcessorLocked() {
@@ -120,14 +139,19 @@ func (r *Reservation) freeProcessorLocked() {
 func (r *Reservation) giveLocked(bytes int64) {
 	bytes = min(bytes, r.bytes)
 	r.bytes -= bytes
-	r.budget.answers -= bytes
+	if r.bytes == 0 && r.outlive != nil {
+		r.outlive()
+	}
+	b := r.budget
+	if r.unlisted {
+		b.give(&b.unlisted, bytes)
+		return
+	}
+	b.answers.Add(-bytes)
 	if r.small {
-		r.budget.small -= bytes
+		b.small -= bytes
 	}
 	if r.bytes == 0 {
-		delete(r.budget.reserved, r)
-		if r.outlive != nil {
-			r.outlive()
-		}
+		delete(b.reserved, r)
 	}
 }

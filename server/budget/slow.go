@@ -66,6 +66,9 @@ func (r *Reservation) isSlowLocked(now time.Time) bool {
 }
 
 func (r *Reservation) noteProgressLocked() {
+	if r.unlisted { // dropSlow never sees it
+		return
+	}
 	r.progress = time.Now()
 	if r.client.Written != nil {
 		r.writtenBefore = r.client.Written()
@@ -86,7 +89,7 @@ func (r *Reservation) SendPart(send func() error) error {
 
 // expect sets the time by which the client must have received something, or zero if nothing is being sent.
 func (r *Reservation) expect(due time.Time) {
-	r.budget.mu.Lock()
-	defer r.budget.mu.Unlock()
+	r.lock()
+	defer r.unlock()
 	r.due = due
 }
