@@ -1,10 +1,6 @@
 package mvcc
 
-import (
-	"hash/crc32"
-
-	"github.com/upkeep-kv/upkeep/mvcc/index"
-)
+import "hash/crc32"
 
 // A restore with --bump-revision adds an entry without a value to bucket `key`, and compacts the history at the revision
 // of this entry. The entry is not a change, so the index does not contain it. etcd treats it as a put of the empty key,
@@ -31,7 +27,7 @@ func (h *historyHasher) add(r record) {
 	if r.isBump() {
 		with := *h.without // this discards the entry of an earlier bump
 		if !h.someKept {
-			with = *newHasher(with.rev, with.floor, &index.Kept{}, true)
+			with = *newHasher(with.rev, with.floor, hashFilter{only: true})
 		}
 		with.sum = crc32.Update(with.sum, with.table, r.k)
 		h.with = &with
