@@ -24,7 +24,7 @@ func TestTaskAdvancesWithTheCompaction(t *testing.T) {
 		}()
 		advances := 0
 		ctx := pace.Observe(t.Context(), func() { advances++ })
-		if err := w.awaitDeletion(ctx, done); err != nil || advances != 10 {
+		if err := w.awaitDeletion(ctx, done, func() int64 { return 0 }); err != nil || advances != 10 {
 			t.Errorf("the task has advanced %d times, want 10 (%v)", advances, err)
 		}
 	})
