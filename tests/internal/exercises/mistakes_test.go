@@ -75,8 +75,8 @@ var mistakes = map[string][]mistake{
 		{"buckets", "CreateBucketIfNotExists(schema.Key", "CreateBucket(schema.Key"},
 	},
 	"10-hashkv": {
-		{"", "rev.Main <= h.floor && h.filtered && !", "rev.Main < h.floor && h.filtered && !"},
-		{"the changes that stay", "rev.Main <= h.floor && h.filtered && !", "false && !"},
+		{"", "rev.Main <= h.floor && !", "rev.Main < h.floor && !"},
+		{"the changes that stay", "rev.Main <= h.floor && !", "false && !"},
 	},
 }
 
