@@ -25,6 +25,7 @@ type compactor struct {
 	store *Store
 	wake  chan struct{} // capacity 1; signals that queue is not empty
 	loop  routine.Loop
+	clock stallClock
 
 	mu    sync.Mutex
 	queue []*compaction // the running compaction, and at most one that waits
@@ -59,6 +60,7 @@ func (c *compactor) add(job *compaction) <-chan struct{} {
 	switch len(c.queue) {
 	case 0:
 		c.debt, c.settle = c.store.backend.Freeing()
+		c.clock.advance()
 	case 2:
 		job.done, job.merged = c.queue[1].done, true
 		c.queue[1] = job
@@ -118,7 +120,7 @@ func (c *compactor) run(ctx context.Context) {
 			_ = routine.Await(ctx, c.wake) // the loop checks ctx
 			continue
 		}
-		err := c.store.compact(ctx, job, debt)
+		err := c.store.compact(pace.Observe(ctx, c.clock.advance), job, debt)
 		if err == nil {
 			c.finish(ctx)
 			continue

@@ -233,6 +233,9 @@ func TestPinHoldsCompaction(t *testing.T) {
 		if s := f.Stats(); s.OldestRead != 6 || s.PendingCompactions != 1 || !f.Compacting() {
 			t.Errorf("stats while a reader is pinned: %+v", s)
 		}
+		if stalled := f.CompactionStalledFor(); stalled != 0 {
+			t.Errorf("stalled for %v, although the compaction waits for a reader", stalled)
+		}
 		if _, err := f.tryGet([]byte("a"), 6, f.Revision(), RangeOptions{}); !errors.Is(err, ErrCompacted) {
 			t.Errorf("unpinned read at a compacted revision: %v", err)
 		}

@@ -76,6 +76,9 @@ func testHashDuringCompaction(t *testing.T, floor int64) {
 		if _, finished := f.marks(); finished >= rev-1 {
 			t.Error("the compaction finished before the hash")
 		}
+		if stalled := f.CompactionStalledFor(); stalled >= time.Second {
+			t.Errorf("stalled for %v, although the compaction waits for the hash", stalled)
+		}
 		if now := len(f.stored()); now < stored {
 			stored = now
 			for range 32 {

@@ -8,38 +8,39 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// A requested recovery waits for a compaction while it advances, however long that takes, and even on a full disk.
+// A requested recovery waits for a compaction while it advances, however long that takes.
 func TestRecoveryWaitsOnlyForACompactionThatAdvances(t *testing.T) {
-	for name, disk := range map[string]*schedulepb.FullDisk{"free disk": nil, "full disk": {Path: "/data"}} {
+	compacting := func(stalled time.Duration) *schedulepb.Figures {
+		return &schedulepb.Figures{Jobs: []*schedulepb.Job{{Job: JobCompaction}}, CompactionStalledFor: int64(stalled)}
+	}
+	const never = time.Hour
+	for _, story := range []struct {
+		name     string
+		interval time.Duration // between two steps of the compaction
+		disk     *schedulepb.FullDisk
+		stuck    bool
+	}{
+		{name: "fast", interval: time.Second},
+		{name: "slow", interval: maxRecoveryWait * 3 / 4},
+		{name: "on a full disk", interval: time.Second, disk: &schedulepb.FullDisk{Path: "/data"}},
+		{name: "hangs", interval: never, stuck: true},
+	} {
 		test := func(t *testing.T) {
-			job, account := &schedulepb.Job{Job: JobCompaction}, &schedulepb.Account{History: 1 << 30}
-			c := &Coordinator{opened: map[uint64]time.Time{1: time.Now()}}
-			in := PlanInput{
-				Run:     &schedulepb.Run{Id: 1},
-				Members: []*schedulepb.Figures{{FullDisk: disk, Jobs: []*schedulepb.Job{job}, Account: account}},
-			}
-			stuckAfter := func(revisions, history int64) (stuck time.Duration) {
-				for range 2 * maxRecoveryWait / urgentPollInterval {
-					time.Sleep(urgentPollInterval)
-					job.Done += revisions
-					account.History += history
-					stuck = c.stuckFor(in, []Proposal{{Blocked: "m1 is still deleting compacted revisions"}})
+			start, longest := time.Now(), time.Duration(0)
+			c := &Coordinator{opened: map[uint64]time.Time{1: start}}
+			for poll := range 3 * maxRecoveryWait / urgentPollInterval {
+				time.Sleep(urgentPollInterval)
+				f := compacting(time.Since(start) % story.interval)
+				if f.FullDisk = story.disk; poll%10 == 5 { // a missed poll is neither progress nor a hang
+					f = &schedulepb.Figures{Unhealthy: NoAnswer}
 				}
-				return stuck
+				in := PlanInput{Run: &schedulepb.Run{Id: 1}, Members: []*schedulepb.Figures{f}}
+				longest = max(longest, c.stuckFor(in, []Proposal{{Blocked: "m1 is still compacting"}}))
 			}
-			if stuck := stuckAfter(1000, 0); stuck > 0 {
-				t.Errorf("stuck for %v, although the compaction advances", stuck)
-			}
-			if stuck := stuckAfter(0, -1000); stuck > 0 {
-				t.Errorf("stuck for %v, although the compaction advances within one revision", stuck)
-			}
-			if stuck := stuckAfter(0, 1000); stuck < maxRecoveryWait {
-				t.Errorf("stuck for only %v, although the compaction hangs, and only clients delete keys", stuck)
-			}
-			if stuck := stuckAfter(0, 0); stuck < maxRecoveryWait {
-				t.Errorf("stuck for only %v, although the compaction hangs", stuck)
+			if (longest >= maxRecoveryWait) != story.stuck {
+				t.Errorf("the recovery has been stuck for up to %v; want it to fail: %v", longest, story.stuck)
 			}
 		}
-		t.Run(name, func(t *testing.T) { virtual.Test(t, test) })
+		t.Run(story.name, func(t *testing.T) { virtual.Test(t, test) })
 	}
 }
