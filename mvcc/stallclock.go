@@ -20,7 +20,7 @@ func (c *stallClock) advance() {
 	c.since = time.Now()
 }
 
-// excuse stops the clock during wait, which waits for a reader, a hash or a copy.
+// excuse stops the clock during wait, which waits for a reader, a hash, a copy, or the end of a pause.
 func (c *stallClock) excuse(wait func() error) error {
 	c.setWaiting(true)
 	defer c.setWaiting(false)
@@ -34,7 +34,8 @@ func (c *stallClock) setWaiting(waiting bool) {
 }
 
 // CompactionStalledFor returns for how long the running compaction has made no progress, which usually means that it
-// waits for the disk. The result is 0 if no compaction runs, or if it waits for a reader, a hash or a copy of the file.
+// waits for the disk. The result is 0 if no compaction runs, or if it waits for a reader, a hash, a copy of the file,
+// or the end of Config.CompactionSleep.
 func (s *Store) CompactionStalledFor() time.Duration {
 	if !s.Compacting() {
 		return 0
