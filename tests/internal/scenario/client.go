@@ -51,7 +51,8 @@ func (a announcing) Deadline() (time.Time, bool) { return time.Now().Add(a.timeo
 
 // Call sends a request, and reads the first response. The method is named like "KV/Put".
 func (c Client) Call(method string, request, response proto.Message) error {
-	ctx, cancel := context.WithTimeout(c.Context, c.Patience)
+	deadline := time.Now().Add(c.Patience)
+	ctx, cancel := context.WithDeadline(c.Context, deadline)
 	defer cancel()
 	if c.Timeout > 0 && !c.JSON {
 		ctx = announcing{ctx, c.Timeout}
@@ -60,7 +61,12 @@ func (c Client) Call(method string, request, response proto.Message) error {
 	if err != nil {
 		return err
 	}
-	return stream.RecvMsg(response)
+	err = stream.RecvMsg(response)
+	// A member gives up at the same deadline, and its error can arrive before the client's timer fires.
+	if err != nil && !time.Now().Before(deadline) {
+		return context.DeadlineExceeded
+	}
+	return err
 }
 
 // Stream is a call that can have further messages.
