@@ -60,13 +60,26 @@ func startSide(t testing.TB, name string, from origin, members []proc.Command, f
 		}
 		t.Cleanup(func() { conn.Close() })
 		s.conns = append(s.conns, conn)
-		resp, err := pb.NewMaintenanceClient(conn).Status(t.Context(), &pb.StatusRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.ids[uint64(i+1)] = resp.Header.MemberId
+		s.ids[uint64(i+1)] = completeStatus(t, conn).Header.MemberId
 	}
 	return s
+}
+
+// completeStatus waits until a member's status has a storage version. A new etcd has none until it has stored a term.
+func completeStatus(t testing.TB, conn *grpc.ClientConn) *pb.StatusResponse {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for {
+		resp, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+		if err != nil {
+			t.Fatalf("no status with a storage version from %s: %v", conn.Target(), err)
+		}
+		if resp.StorageVersion != "" {
+			return resp
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
 }
 
 // stop ends the members and removes their data before the end of the test.
