@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -173,7 +174,7 @@ func (p *pair) request(st step) error {
 	if _, ok := st.req.(*pb.CompactionRequest); ok {
 		// Wait until all watchers are up to date. Otherwise, the compaction could remove events that only one cluster
 		// has sent.
-		if err := p.settle(); err != nil {
+		if err := cmp.Or(p.settle(), p.settleCalls()); err != nil {
 			return err
 		}
 	}

@@ -1,8 +1,10 @@
 package compat
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // waiting is a running Lock or Campaign call on one cluster.
@@ -124,6 +127,31 @@ func (p *pair) resolve() error {
 	}
 	p.waits = left
 	return nil
+}
+
+// settleCalls waits until the watchers of the waiting calls are up to date. On etcd, this takes up to 100 ms, and a
+// compaction before then ends the call, which is a listed difference.
+func (p *pair) settleCalls() error {
+	if len(p.waits)+len(p.theirs.orphans) == 0 {
+		return nil
+	}
+	members := slices.Clone(p.theirs.members)
+	if p.mixed {
+		members = append(members, p.ours.members[etcdOfMixed])
+	}
+	return p.theirs.until("the watchers of waiting calls", func() bool {
+		return !slices.ContainsFunc(members, p.theirs.mayHaveSlowWatchers)
+	})
+}
+
+func (s *side) mayHaveSlowWatchers(m *proc.Member) bool {
+	resp, err := s.web.Get(m.ClientURL + "/metrics")
+	if err != nil {
+		return true
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	return err != nil || !bytes.Contains(page, []byte("\netcd_debugging_mvcc_slow_watcher_total 0\n"))
 }
 
 func (p *pair) forget(n int) {
