@@ -60,26 +60,25 @@ func startSide(t testing.TB, name string, from origin, members []proc.Command, f
 		}
 		t.Cleanup(func() { conn.Close() })
 		s.conns = append(s.conns, conn)
-		s.ids[uint64(i+1)] = completeStatus(t, conn).Header.MemberId
+		s.ids[uint64(i+1)] = s.completeStatus(t, conn).Header.MemberId
 	}
 	return s
 }
 
 // completeStatus waits until a member's status has a storage version. A new etcd has none until it has stored a term.
-func completeStatus(t testing.TB, conn *grpc.ClientConn) *pb.StatusResponse {
+func (s *side) completeStatus(t testing.TB, conn *grpc.ClientConn) (resp *pb.StatusResponse) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	for {
-		resp, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
-		if err != nil {
-			t.Fatalf("no status with a storage version from %s: %v", conn.Target(), err)
-		}
-		if resp.StorageVersion != "" {
-			return resp
-		}
-		time.Sleep(10 * time.Millisecond)
+	var failure error
+	timeout := s.until("a storage version", func() bool {
+		resp, failure = pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+		return failure != nil || resp.StorageVersion != ""
+	})
+	if err := errors.Join(failure, timeout); err != nil {
+		t.Fatalf("no status with a storage version from %s: %v", conn.Target(), err)
 	}
+	return resp
 }
 
 // stop ends the members and removes their data before the end of the test.
