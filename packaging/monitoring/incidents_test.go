@@ -50,6 +50,7 @@ func incidents(t *testing.T) []incident {
 		{name: "restless leaders", play: moveLeaders, fires: []string{"FrequentLeaderChanges"}},
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
 		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
+		{name: "nearly full disk", play: fillDisk, fires: []string{"DiskNearlyFull"}},
 		{name: "old certificate", play: useOldCertificate, options: alone(), fires: []string{"CertificateExpires"}},
 		{name: "damage", play: damage, fires: []string{"Damage", "MaintenanceFails"}},
 		{name: "members differ", play: raiseCorrupt, fires: []string{"Corrupt"}},
@@ -177,6 +178,13 @@ func hangDisk(t *testing.T, c *cluster.Cluster) {
 	time.Sleep(time.Minute)
 	m.SlowDisk(0)
 	time.Sleep(4 * time.Minute)
+}
+
+func fillDisk(_ *testing.T, c *cluster.Cluster) {
+	m := c.Follower()
+	m.LeaveOnDisk(5 << 20)
+	time.Sleep(3 * time.Minute)
+	m.EmptyDisk()
 }
 
 func damage(t *testing.T, c *cluster.Cluster) {
