@@ -158,6 +158,33 @@ func TestMixedClusterRecoversFromNoSpace(t *testing.T) {
 	}
 }
 
+// Only the file of the leader is full, and it runs etcd. The advice of a follower must be about that file, and must not
+// count on an automatic recovery, which no such leader starts.
+func TestAdviceBesideALeaderOfEtcd(t *testing.T) {
+	needsUpkeep(t)
+	t.Parallel()
+	c := proc.Start(t, proc.Peer(t, "etcd"), 3, "--strict-reconfig-check=false", "--quota-backend-bytes", "3000000")
+	ours, leader := c.Members[0], c.Members[1]
+	ours.Append("--quota-backend-bytes", "100000000", "--auto-recover-nospace")
+	change(ours, proc.Build(t, "upkeep"))
+	c.MoveLeader(c.Client(), leader)
+	client := c.Client()
+	wait.Until(t, "the quota is exceeded", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		_, err := client.Put(ctx, "k", strings.Repeat("v", 256<<10))
+		return errors.Is(err, rpctypes.ErrNoSpace)
+	})
+	var status string
+	wait.Until(t, "the status names the cause", func() bool {
+		status = strings.Join(strings.Fields(maintainer(t)(ours, "status")), " ")
+		return strings.Contains(status, "Cause: history fills the database")
+	})
+	if !strings.Contains(status, "upkeepctl defrag --cluster") || strings.Contains(status, "recovers automatically") {
+		t.Errorf("the status is: %s", status)
+	}
+}
+
 // TestUnusableClientURL: a member of etcd advertises a client URL at which it cannot be reached. The status must name
 // this member and the remedy. No member may be defragmented until the URL is corrected.
 func TestUnusableClientURL(t *testing.T) {
