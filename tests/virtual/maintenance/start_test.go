@@ -22,9 +22,10 @@ func TestStartAloneRaisesNoAlarm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				quota := int64(10 * tightQuota)
+				core, logged := observer.New(zap.WarnLevel)
 				c := cluster.Start(t, cluster.Members(1), withoutRecovery(), cluster.Configure(func(c *config.Config) {
 					c.QuotaBackendBytes, c.BackendBatchInterval = quota, 5*time.Second
-				}))
+				}), cluster.Logger(zap.New(core)))
 				m := c.Member(0)
 				c.Put("large", strings.Repeat("x", tightQuota))
 				end(m)
@@ -33,6 +34,9 @@ func TestStartAloneRaisesNoAlarm(t *testing.T) {
 				time.Sleep(time.Minute)
 				if _, found := c.Get("large"); !found || len(c.Alarms()) > 0 {
 					t.Fatalf("found the key: %v; alarms: %v", found, c.Alarms())
+				}
+				if lines := logged.FilterMessageSnippet("exceeds its quota").All(); len(lines) != 1 {
+					t.Errorf("want one warning about the quota, from the second start: %v", lines)
 				}
 				_, err := m.Client().Put(t.Context(), "k", "v")
 				if !errors.Is(err, rpctypes.ErrNoSpace) || len(c.Alarms()) != 1 {
