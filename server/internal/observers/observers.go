@@ -13,8 +13,10 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/backups"
@@ -47,6 +49,9 @@ type Set struct {
 	Jobs      maintainer.Jobs
 	Day       *DayRecorder
 	WriteRate room.WriteRate
+
+	alarms  atomic.Pointer[quota.Alarms] // nil until Node is called; the backend commits earlier
+	refused atomic.Bool                  // whether NOSPACE was raised at the last commit
 
 	committedBytes atomic.Int64 // size of the database file at the last commit
 	// LeaderlessSince is the start of the current period without a leader, in Unix nanoseconds. It is 0 while this member
@@ -93,7 +98,7 @@ func (o *Set) Committed(info backend.CommitInfo) {
 		Took: info.Duration, Write: info.Write, Rebalance: info.Rebalance, Spill: info.Spill,
 		Operations: info.Ops, Bytes: info.Bytes,
 	})
-	o.WriteRate.Note(o.Governor.Written(), o.Quota())
+	o.noteWrites()
 	if info.Sizes.File > o.committedBytes.Swap(info.Sizes.File) {
 		o.Grown(info.Sizes.File)
 	}
@@ -104,7 +109,19 @@ func (o *Set) Committed(info backend.CommitInfo) {
 	o.Changed()
 }
 
+// noteWrites passes the writes of a commit to WriteRate. Those of the commit in which NOSPACE is raised still count.
+func (o *Set) noteWrites() {
+	alarms := o.alarms.Load()
+	refuses := alarms != nil && len(alarms.List(pb.AlarmType_NOSPACE)) > 0
+	if o.refused.Swap(refuses) {
+		o.WriteRate.Skip(o.Governor.Written())
+	} else {
+		o.WriteRate.Note(o.Governor.Written(), o.Quota())
+	}
+}
+
 func (o *Set) Node(r *replica.State) raftnode.Observer {
+	o.alarms.Store(r.Alarms)
 	m := o.Metrics
 	return raftnode.Observer{
 		Event:            o.events(r),

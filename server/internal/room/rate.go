@@ -12,6 +12,8 @@ type WriteRate struct {
 	mu struct {
 		sync.Mutex
 		marks []writeMark // oldest first, and at least TrimBytes apart
+		// total is the last argument of Note or Skip, and skipped the part of it that does not count.
+		total, skipped int64
 	}
 }
 
@@ -24,10 +26,21 @@ type writeMark struct {
 	burst bool
 }
 
+// Skip is like Note, but the writes since the last call do not count. During an alarm, they are deletions with which an
+// operator makes room, and say nothing about the clients.
+func (r *WriteRate) Skip(written int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.skipped += written - r.mu.total
+	r.mu.total = written
+}
+
 // Note records the size of all writes so far.
 func (r *WriteRate) Note(written, quota int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.mu.total = written
+	written -= r.mu.skipped
 	marks := r.mu.marks
 	if quota <= 0 || len(marks) > 0 && written-marks[len(marks)-1].written <= TrimBytes(quota) {
 		return

@@ -34,6 +34,25 @@ func TestWriteRateIgnoresAnOutage(t *testing.T) {
 	})
 }
 
+func TestWriteRateLeavesOutSkippedWrites(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var r WriteRate
+		var written int64
+		for second := range 200 {
+			if written += 1000; second == 100 {
+				written += 30_000
+				r.Skip(written)
+			} else {
+				r.Note(written, 100_000)
+			}
+			if got := r.PerSecond(); second > 10 && got != 1000 {
+				t.Fatalf("after %d seconds, the rate is %v", second, got)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 // A burst fits into one commit. The few writes after it must not pass for the rate that has filled the file.
 func TestWriteRateAfterABurst(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
