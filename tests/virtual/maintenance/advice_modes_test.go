@@ -189,7 +189,7 @@ func TestAdviceIsGivenOnce(t *testing.T) {
 		for putMany(t, c.Leader(), "hot", 50, 1950) == nil {
 			time.Sleep(200 * time.Millisecond)
 		}
-		if text := statusOf(t, c).WayOut; strings.Count(text, "upkeepctl compaction") != 1 {
+		if text := statusOf(t, c).WayOut; strings.Count(text, "To accept writes again") != 1 {
 			t.Errorf("the advice is %q", text)
 		}
 	})

@@ -80,9 +80,12 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 				retention := config.Retention{Mode: config.CompactRevision, Revisions: test.revisions}
 				c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota),
 					cluster.Configure(func(c *config.Config) { c.AutoCompaction = retention }))
-				m := c.Leader()
+				m, pause := c.Leader(), 200*time.Millisecond
+				if strings.Contains(test.advice, "compaction") { // faster writes need a larger quota instead
+					pause = time.Minute
+				}
 				for i := 0; putMany(t, c.Leader(), test.prefix(i), 50, test.valueBytes) == nil; i++ {
-					time.Sleep(200 * time.Millisecond)
+					time.Sleep(pause)
 				}
 				if test.deleteAll {
 					if _, err := m.Client().Delete(t.Context(), "", clientv3.WithPrefix()); err != nil {

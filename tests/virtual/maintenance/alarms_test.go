@@ -98,7 +98,7 @@ func TestAlarmOfARemovedMemberIsLowered(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c, full := fullMember(t)
 		id := full.Server().ID()
-		refuses(t, c.Leader(), "NOSPACE is raised for m1", "`upkeepctl compaction ")
+		refuses(t, c.Leader(), "NOSPACE is raised for m1", "`upkeepctl maintenance policy set --quota ")
 		c.RemoveMember(full)
 		for _, m := range c.Members() {
 			refuses(t, m, fmt.Sprintf("NOSPACE is raised for %x (not in the cluster)", id), commandRecover)

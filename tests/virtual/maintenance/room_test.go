@@ -165,8 +165,7 @@ func TestForecastAndAdvice(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		status, err := c.Leader().UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
-		want := fmt.Sprintf("the history before revision %d, and leaves a file of about 1",
-			c.Leader().Server().Revision())
+		const want = "--quota 8MiB`, then `upkeepctl maintenance run recover --follow`. This gives up no history"
 		if advice := status.GetWayOut(); !strings.Contains(advice, want) || strings.Contains(advice, "delete keys") {
 			t.Errorf("the advice is %q: %v", advice, err)
 		}
