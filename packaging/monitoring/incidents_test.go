@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -51,6 +52,7 @@ func incidents(t *testing.T) []incident {
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
 		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
 		{name: "nearly full disk", play: fillDisk, fires: []string{"DiskNearlyFull"}},
+		{name: "hanging commit", play: hangCommit, fires: []string{"CommitStalled"}},
 		{name: "old certificate", play: useOldCertificate, options: alone(), fires: []string{"CertificateExpires"}},
 		{name: "damage", play: damage, fires: []string{"Damage", "MaintenanceFails"}},
 		{name: "members differ", play: raiseCorrupt, fires: []string{"Corrupt"}},
@@ -185,6 +187,12 @@ func fillDisk(_ *testing.T, c *cluster.Cluster) {
 	m.LeaveOnDisk(5 << 20)
 	time.Sleep(3 * time.Minute)
 	m.EmptyDisk()
+}
+
+func hangCommit(_ *testing.T, c *cluster.Cluster) {
+	c.Follower().Stall(stall.Commit, 3*time.Minute)
+	c.Put("k", "v")
+	time.Sleep(3 * time.Minute)
 }
 
 func damage(t *testing.T, c *cluster.Cluster) {

@@ -5,13 +5,11 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
-	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/apply"
@@ -34,27 +32,7 @@ const (
 type maintenanceService struct {
 	pb.UnimplementedMaintenanceServer
 	service
-	setHealth func(service string, status healthpb.HealthCheckResponse_ServingStatus)
-
-	defrags struct {
-		sync.Mutex
-		// open is the number of Defragment calls in progress. Hold the lock until the health is updated. Otherwise, two calls could update
-		// the health in the wrong order.
-		open int
-	}
-}
-
-// defragmenting adds delta, which is 1 or -1, to the number of running calls of Defragment, and updates the
-// health. It is called only if Options.NotServingOnDefrag is set.
-func (s *maintenanceService) defragmenting(delta int) {
-	s.defrags.Lock()
-	defer s.defrags.Unlock()
-	s.defrags.open += delta
-	health := healthpb.HealthCheckResponse_SERVING
-	if s.defrags.open > 0 {
-		health = healthpb.HealthCheckResponse_NOT_SERVING
-	}
-	s.setHealth("", health)
+	health *healthService
 }
 
 // Alarm lists, raises or lowers alarms. Listing is a linearizable read, but does not go through the log.
@@ -136,8 +114,8 @@ func (s *maintenanceService) Defragment(ctx context.Context, _ *pb.DefragmentReq
 		return nil, err
 	}
 	if s.opts.NotServingOnDefrag {
-		s.defragmenting(1)
-		defer s.afterDefrag(func() { s.defragmenting(-1) })
+		s.health.defragmenting(1)
+		defer s.afterDefrag(func() { s.health.defragmenting(-1) })
 	}
 	s.Logger.Info("starting defragment")
 	resp, err := s.Maintenance.Defragment(ctx)

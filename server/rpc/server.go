@@ -8,7 +8,6 @@ import (
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
 
@@ -135,11 +134,9 @@ func (s service) register(server reflection.GRPCServer) {
 	registerBoth(server, &v3electionpb.Election_ServiceDesc, &electionService{queue: line})
 	registerBoth(server, &pb.Cluster_ServiceDesc, &clusterService{service: s})
 	registerBoth(server, &pb.Auth_ServiceDesc, &authService{service: s})
-	// gRPC's health service has a status for each service name. We use only the name "", which stands for the whole server. Its
-	// status is SERVING from the start.
-	alive := health.NewServer()
-	healthpb.RegisterHealthServer(server, alive)
-	registerBoth(server, &pb.Maintenance_ServiceDesc, &maintenanceService{service: s, setHealth: alive.SetServingStatus})
+	health := newHealthService(s.opts.Gate)
+	healthpb.RegisterHealthServer(server, health)
+	registerBoth(server, &pb.Maintenance_ServiceDesc, &maintenanceService{service: s, health: health})
 	upkeeppb.RegisterUpkeepServer(server, &upkeepService{Upkeep: s.Upkeep})
 	inspectpb.RegisterInspectServer(server, &inspectService{Inspect: s.Inspect, callers: s.callers})
 	registerReflection(server)

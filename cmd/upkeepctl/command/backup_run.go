@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +14,7 @@ func newBackupRun(a *app) *cobra.Command {
 	var full, detach bool
 	var repository string
 	var members []string
-	var timeout time.Duration
+	var timeout runTimeout
 	cmd := &cobra.Command{
 		Use:   "run",
 		Args:  cobra.NoArgs,
@@ -31,7 +30,7 @@ fails.`,
 	f.StringVar(&repository, "repository", "", "repository to use instead of the one in the policy, as seen by the member")
 	f.StringSliceVar(&members, "member", nil, "name or ID of the member to back up")
 	f.BoolVar(&detach, "detach", false, "do not wait for the backup")
-	spanVar(f, &timeout, "timeout", time.Hour, "maximum duration, including waiting")
+	timeout.register(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("member", a.completeMembers) // fails only if the flag does not exist
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		parameters := []*schedulepb.Parameter{{Name: maintenance.ParamBackup, Value: maintenance.BackupIncremental}}
@@ -43,7 +42,9 @@ fails.`,
 		}
 		return a.openRun(cmd, !detach, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
 			ids, err := c.members(ctx, members)
-			return &upkeeppb.RunRequest{Kind: schedulepb.Kind_BACKUP, Members: ids, Parameters: parameters, Timeout: int64(timeout)}, err
+			return &upkeeppb.RunRequest{
+				Kind: schedulepb.Kind_BACKUP, Members: ids, Parameters: parameters, Timeout: timeout.request(),
+			}, err
 		})
 	}
 	return cmd

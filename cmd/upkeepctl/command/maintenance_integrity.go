@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,7 +12,7 @@ import (
 )
 
 func newMaintenanceCheck(a *app) *cobra.Command {
-	var timeout time.Duration
+	var timeout runTimeout
 	cmd := &cobra.Command{
 		Use: "check", Short: "Runs a corruption check and reports members that differ", Args: cobra.NoArgs,
 		Long: `Runs a corruption check now, which compares hashes of the members' histories,
@@ -24,11 +23,11 @@ With --join or --rebuild-from-peers, a member that differs from the majority
 rebuilds itself. Otherwise the CORRUPT alarm is raised for it, and
 "maintenance rebuild" repairs it.`,
 	}
-	spanVar(cmd.Flags(), &timeout, "timeout", 0, "maximum duration, including waiting (default one hour)")
+	timeout.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.openRun(cmd, true, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
 			_, err := c.learn(ctx)
-			return &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK, Timeout: int64(timeout)}, err
+			return &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK, Timeout: timeout.request()}, err
 		})
 	}
 	return cmd
@@ -37,7 +36,7 @@ rebuilds itself. Otherwise the CORRUPT alarm is raised for it, and
 func newMaintenanceRebuild(a *app) *cobra.Command {
 	var from string
 	var disarm bool
-	var timeout time.Duration
+	var timeout runTimeout
 	cmd := &cobra.Command{
 		Use:   "rebuild MEMBER",
 		Short: "Replaces a member's database with a copy from a healthy member",
@@ -49,11 +48,11 @@ disarmed once its history matches the majority.`,
 	}
 	cmd.Flags().StringVar(&from, "from", "", "name or ID of the member to copy the database from; required if no majority of the members agree")
 	cmd.Flags().BoolVar(&disarm, "disarm", false, "disarm the member's CORRUPT alarm once it matches the majority again")
-	spanVar(cmd.Flags(), &timeout, "timeout", 0, "maximum duration, including waiting (default one hour)")
+	timeout.register(cmd)
 	cmd.ValidArgsFunction = a.completeMembers
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.openRun(cmd, true, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
-			r := &upkeeppb.RunRequest{Kind: schedulepb.Kind_REBUILD, Timeout: int64(timeout)}
+			r := &upkeeppb.RunRequest{Kind: schedulepb.Kind_REBUILD, Timeout: timeout.request()}
 			var err error
 			if r.Members, err = c.members(ctx, args); err != nil {
 				return nil, err

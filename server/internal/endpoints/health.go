@@ -33,7 +33,7 @@ type Health struct {
 	// Competitor returns an error while another cluster runs in the same StatefulSet.
 	Competitor   func() error
 	Held         func() error // returns an error while the member waits beside a forced cluster
-	LogStall     func() error // returns an error while the log waits too long for its disk
+	Stall        func() error // returns an error while the member cannot write because it waits for a disk
 	Closing      func() bool  // reports whether a graceful stop has begun; may be nil
 	API, Program string       // the versions of etcd's API and of Upkeep
 }
@@ -82,7 +82,7 @@ func (h Health) IsLearner() bool {
 
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
-	if err := cmp.Or(h.Held(), h.LogStall(), h.Gate.Refusal(serving.Data|serving.Log)); err != nil {
+	if err := cmp.Or(h.Held(), h.Stall(), h.Gate.Refusal(serving.Data|serving.Log)); err != nil {
 		return err
 	}
 	switch {

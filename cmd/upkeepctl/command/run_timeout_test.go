@@ -1,0 +1,146 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/stall"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// mustEndAfter runs a command that follows a run. It checks the virtual time that this takes, and the output.
+func mustEndAfter(t *testing.T, c *cluster.Cluster, line string, want time.Duration, says ...string) {
+	t.Helper()
+	n, start := &network{t: t, host: c.Network().Host("127.0.9.9")}, time.Now()
+	_, out, errOut := n.run(line, "--endpoints", c.Leader().ClientURL())
+	if took := time.Since(start); took < want || took > want+15*time.Second {
+		t.Errorf("%s has ended after %v instead of %v:\n%s", line, took, want, out+errOut)
+	}
+	mustSay(t, out+errOut, says...)
+}
+
+// A recovery fails after a minute if a member is down or waits for its disk. If no member observes a fault, it ends at
+// its timeout, and says what it waits for. It succeeds when it is repeated after the fault.
+func TestRecoveryEndsAtAFaultOrAtItsTimeout(t *testing.T) {
+	stalls := func(stage stall.Stage) func(*cluster.Member) {
+		return func(m *cluster.Member) { m.Stall(stage, time.Hour) }
+	}
+	for _, story := range []struct {
+		name string
+		harm func(*cluster.Member)
+		ends time.Duration
+		says []string
+	}{
+		{"down", (*cluster.Member).Kill, time.Minute, []string{"does not answer"}},
+		{"commit", stalls(stall.Commit), time.Minute, []string{"cannot commit to its database", "check its disk"}},
+		{"copy", stalls(stall.Copy), 3 * time.Minute, []string{"did not finish in time", "is still open"}},
+		{"applier", stalls(stall.Applier), 3 * time.Minute, []string{"did not finish in time", "waiting"}},
+	} {
+		t.Run(story.name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, _ *network) {
+				c := cluster.Start(t, cluster.Quota(smallQuota))
+				fillUp(t, c, 1)
+				m := c.Follower()
+				story.harm(m)
+				defer m.EndStalls()
+				runAt(t, c, fmt.Sprint("compaction ", c.Leader().Server().Revision()))
+				mustEndAfter(t, c, "maintenance run recover --follow --timeout 3m", story.ends, story.says...)
+				if m.EndStalls(); !m.Running() {
+					m.Restart()
+				}
+				runAt(t, c, "maintenance run recover --follow")
+				c.Put("k", "v")
+			})
+		})
+	}
+}
+
+// An automatic recovery does without a member that cannot commit, as it does without one that is down.
+func TestRecoveryDoesWithoutAMemberThatCannotCommit(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t, cluster.Quota(smallQuota))
+		fillUp(t, c, 1)
+		m := c.Follower()
+		m.Stall(stall.Commit, time.Hour)
+		defer m.EndStalls()
+		runAt(t, c, fmt.Sprint("compaction ", c.Leader().Server().Revision()))
+		runAt(t, c, "maintenance policy set --auto-recover-nospace")
+		c.Wait("the end of the alarm", func() bool { return len(c.Alarms()) == 0 })
+		runAt(t, c, "put k v")
+	})
+}
+
+// slowStore takes some time before it stores its first file.
+type slowStore struct {
+	backup.Store
+	from time.Time
+}
+
+func (s slowStore) Put(ctx context.Context, name string, size int64, write func(io.Writer) error) error {
+	if err := routine.Sleep(ctx, time.Until(s.from)); err != nil {
+		return err
+	}
+	return s.Store.Put(ctx, name, size, write)
+}
+
+// The default timeout lets a task finish, unless it belongs to a recovery. A timeout that was given does not.
+func TestTimeoutOfALongTask(t *testing.T) {
+	const taskTakes = 62 * time.Minute
+	for _, story := range []struct {
+		line string
+		ends time.Duration
+		says string
+	}{
+		{"maintenance run defrag --cluster --follow", taskTakes, "succeeded"},
+		{"backup run --repository " + t.TempDir(), taskTakes, "succeeded"},
+		{"maintenance run defrag --cluster --follow --timeout 1h", time.Hour, "did not finish in time"},
+		{"maintenance run recover --follow", time.Hour, "did not finish in time"},
+	} {
+		inVirtualTime(t, func(t *testing.T, _ *network) {
+			var end time.Time
+			slowBackups := cluster.Clients(server.Clients{OpenBackups: func(location string) (backup.Store, error) {
+				s, err := backup.OpenStore(location)
+				return slowStore{s, end}, err
+			}})
+			c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.Heartbeat(5*time.Second),
+				slowBackups)
+			fillUp(t, c, 1)
+			m := c.Leader()
+			c.Compact(m.Server().Revision())
+			end = time.Now().Add(taskTakes)
+			m.Stall(stall.Copy, taskTakes)
+			defer m.EndStalls()
+			mustEndAfter(t, c, story.line, story.ends, story.says)
+		})
+	}
+}
+
+// A run also ends on time while it waits for the task of another run, or for the pause after that task.
+func TestTimeoutOfARunThatWaits(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Upkeep(func(u *config.Upkeep) { u.Settle = time.Hour }))
+		m := c.Leader()
+		c.Put("k", strings.Repeat("v", 1<<20)) // an empty database has nothing to copy
+		m.Stall(stall.Copy, time.Hour)
+		defer m.EndStalls()
+		_, err := m.UpkeepClient().Run(t.Context(), &upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
+		if err != nil {
+			t.Fatal(err)
+		}
+		const line = "maintenance run defrag --cluster --follow --timeout 30s"
+		mustEndAfter(t, c, line, 30*time.Second, "did not finish in time: it waits for the defrag task")
+		m.EndStalls()
+		c.Wait("the end of the task", func() bool { return m.OpenTask() == nil })
+		mustEndAfter(t, c, line, 30*time.Second, "did not finish in time")
+	})
+}
