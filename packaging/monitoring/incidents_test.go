@@ -29,7 +29,6 @@ import (
 )
 
 func incidents(t *testing.T) []incident {
-	with := func(options ...cluster.Option) []cluster.Option { return options }
 	alone := func(options ...cluster.Option) []cluster.Option { return append(options, cluster.Members(1)) }
 	backups := func(dir string) cluster.Option { return cluster.Upkeep(func(u *config.Upkeep) { u.BackupTo = dir }) }
 	extensive := cluster.Configure(func(c *config.Config) { c.ExtensiveMetrics = true })
@@ -62,6 +61,7 @@ func incidents(t *testing.T) []incident {
 			name: "growing data", play: fillQuota, options: alone(cluster.Quota(8 << 20)),
 			fires: []string{"DatabaseFillsUp", "QuotaNearlyUsed", "NoSpace"},
 		},
+		{name: "no room", play: lackRoom, options: alone(makesRoom()...), fires: []string{"WritesWaitForRoom"}},
 		{
 			name: "unwritable repository", options: alone(backups(t.TempDir()), readOnly),
 			play:  func(_ *testing.T, c *cluster.Cluster) { write(c, 15*time.Minute, 10) },
@@ -224,23 +224,16 @@ func crashInTask(t *testing.T, c *cluster.Cluster) {
 	time.Sleep(5 * time.Minute)
 }
 
-// force forces a new cluster on one member, and starts the others again.
 func force(_ *testing.T, c *cluster.Cluster) {
-	time.Sleep(time.Minute)
-	forced, old := c.Member(0), c.Members()[1:]
-	for _, m := range c.Members() {
-		m.Kill()
-	}
-	forced.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = true })
-	forced.Restart()
-	for _, m := range old {
-		m.Run()
-	}
+	old := split(c, c.Member(0))
 	time.Sleep(4 * time.Minute)
-	for _, m := range old {
-		m.Kill()
-		c.Forget(m)
-	}
+	retire(c, old...)
+}
+
+func lackRoom(t *testing.T, c *cluster.Cluster) {
+	end := waitForRoom(t, c, c.Leader())
+	time.Sleep(4 * time.Minute)
+	end()
 }
 
 func fillQuota(t *testing.T, c *cluster.Cluster) {

@@ -32,6 +32,7 @@ function MemberMaintenance() {
     <${Failure} error=${status.error} what="the state of maintenance" />
     ${!s && !status.error && html`<p class="muted">Loading…</p>`}
     ${s && html`<${Problem} status=${s} again=${again} />
+      <${Problems} problems=${s.problems || []} />
       <div class="wide"><div class="view" style=${{ padding: 0 }}>
         <${Open} status=${s} waiting=${waiting} name=${name} />
         <div class="block"><h2>Next</h2>${steps.length ? html`<table><tbody>${steps.map((p) => html`<tr><th>${kind(p.kind)} ${name(p.member)}</th><td><${Marked} text=${p.reason} />${p.blocked ? html`<br /><span class="muted">waiting: <${Marked} text=${p.blocked} /></span>` : ""}</td></tr>`)}</tbody></table>`
@@ -45,6 +46,16 @@ function MemberMaintenance() {
 }
 
 const freed = (outcome) => Number(outcome?.size_after) ? `from ${size(outcome.size_before)} to ${size(outcome.size_after)}` : "";
+
+/**
+ * Problems lists the problems that `maintenance status` prints.
+ * @param {{problems: string[]}} props
+ */
+function Problems({ problems }) {
+  if (!problems.length) return null;
+  return html`<div class="block"><h2>Problems</h2>
+    ${problems.map((text) => html`<p><strong class="alarm">▲</strong> <${Marked} text=${text} /></p>`)}</div>`;
+}
 
 function Open({ status, waiting, name }) {
   const { open, paused } = status, runs = (status.runs || []).filter(isOpen);
@@ -86,7 +97,7 @@ function Figures({ members }) {
       const jobs = (m.jobs || []).map((j) => `${j.job}${Number(j.total) ? ` ${percent(Number(j.done || 0), Number(j.total))}` : ""}`).join(", ");
       return html`<tr><th>${m.name || hex(m.member)}${m.is_leader ? " ◆" : ""}</th>
         <td>${fullness(m) ? html`<strong class="alarm">▲ ${fullness(m)}</strong>`
-          : m.unhealthy || jobs || m.busy || "healthy"}</td>
+          : m.damage ? "corrupt" : m.unhealthy || jobs || m.busy || "healthy"}</td>
         <td class="bars"><${Bar} label=${`${size(file)}, ${percent(file - used, file)} free`} whole=${largest}
           parts=${partsOf(m.account, file, used)} /></td>
         ${!file ? html`<td class="number" colspan="4">–</td>` : html`<td class="number">${size(file)}</td><td class="number">${percent(file - used, file)}</td><td class="number">${Number(m.quota) > 0 ? percent(file, Number(m.quota)) + " used" : "none"}</td><td class="number">${Number(m.disk_free) < 0 ? "–" : size(m.disk_free)}</td>`}</tr>`;
