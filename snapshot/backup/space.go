@@ -9,13 +9,11 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 )
 
 // ErrNoRoom is returned if the disk has too little free space for a restore.
 var ErrNoRoom = errors.New("backup: not enough disk space")
-
-// spareBytes is the space that must remain free during a restore, because a member may use the same disk.
-const spareBytes = 64 << 20
 
 // checkDiskSpace returns an error if the disk of dir lacks the needed space. dir may not exist yet.
 func checkDiskSpace(dir string, needed int64) error {
@@ -32,7 +30,7 @@ func checkDiskSpace(dir string, needed int64) error {
 	if err != nil {
 		return err
 	}
-	if needed += spareBytes; free < needed {
+	if needed += reserve.Restore; free < needed { // a member may use the same disk
 		return fmt.Errorf("%w: restoring into %s needs %s, but only %s are free", ErrNoRoom, dir,
 			humanize.IBytes(uint64(needed)), humanize.IBytes(uint64(free)))
 	}
