@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -59,6 +61,9 @@ type receiver struct {
 	freeBytes func(dir string) (int64, error) // may be nil
 	synced    func(time.Duration)             // called with the duration of the last sync of a file; may be nil
 
+	// refused is nil unless the latest state of a leader did not fit. Reading it must not wait for a sync.
+	refused atomic.Pointer[refusedState]
+
 	mu struct {
 		routine.Mutex // held during syncs
 		epoch         uint64
@@ -69,6 +74,9 @@ type receiver struct {
 		installing *installation
 	}
 }
+
+// refusedState describes a state transfer for which the disk had no room.
+type refusedState struct{ index, sizeBytes uint64 }
 
 // installation is a received file that is being passed to the state machine. err is set before done is closed.
 type installation struct {
@@ -150,7 +158,7 @@ func (r *receiver) begin(header *peerpb.SnapshotHeader, index, offset uint64) (e
 		return 0, nil, errBusy
 	} else {
 		r.discardLocked()
-		if err := r.checkRoom(header.SizeBytes); err != nil {
+		if err := r.admit(header, index); err != nil {
 			return 0, nil, localError(err)
 		}
 		path, final := filepath.Join(r.dir, fmt.Sprintf("%016x", index)+partSuffix), filepath.Join(r.dir, SnapshotFile(index))
@@ -203,14 +211,27 @@ func (r *receiver) drop(image string) {
 	}
 }
 
+// admit calls checkRoom for a new transfer, and remembers whether the state of the leader has fit.
+func (r *receiver) admit(header *peerpb.SnapshotHeader, index uint64) error {
+	err := r.checkRoom(header.SizeBytes)
+	switch {
+	case header.Image != "":
+	case err != nil:
+		r.refused.Store(&refusedState{index: index, sizeBytes: header.SizeBytes})
+	default:
+		r.refused.Store(nil)
+	}
+	return err
+}
+
 // checkRoom returns an error if the database does not fit on this member's disk.
 func (r *receiver) checkRoom(size uint64) error {
 	if r.freeBytes == nil || size == unknownSize {
 		return nil
 	}
 	free, err := r.freeBytes(r.dir)
-	if err == nil && free >= 0 && uint64(free) < size {
-		err = fmt.Errorf("the database has %d bytes, but %s has only room for %d: %w", size, r.dir, free, syscall.ENOSPC)
+	if room := max(0, free-reserve.Last); err == nil && free >= 0 && uint64(room) < size {
+		err = fmt.Errorf("the database has %d bytes, but %s has only room for %d: %w", size, r.dir, room, syscall.ENOSPC)
 	}
 	return err
 }

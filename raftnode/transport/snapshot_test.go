@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
@@ -284,7 +285,7 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 		network := memnet.New(1)
 		a := start(t, network, 1, nil)
 		b := start(t, network, 2, func(c *Config) {
-			c.FreeBytes = func(string) (int64, error) { return 1 << 20, nil }
+			c.FreeBytes = func(string) (int64, error) { return 1<<20 + reserve.Last, nil }
 		})
 		connect(a, b)
 		img := randomImage(2 << 20)
@@ -299,8 +300,11 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 		if left := b.files(t, ""); len(left) > 0 {
 			t.Errorf("the receiver wrote files: %v", left)
 		}
+		if behind, caughtUp := b.RoomForState(4), b.RoomForState(5); behind != 2<<20+reserve.Last || caughtUp != 0 {
+			t.Errorf("the receiver needs %d bytes, and %d once it has caught up", behind, caughtUp)
+		}
 		a.SendSnapshot(snapshotOf(1, 2, 5, randomImage(1<<20)))
-		if !outcome(t, a, time.Minute) {
+		if !outcome(t, a, time.Minute) || b.RoomForState(4) != 0 {
 			t.Error("an image that fits was not received")
 		}
 	})

@@ -41,6 +41,8 @@ type links interface {
 	Silence(id uint64) (silent time.Duration, heard, known bool)
 	// ActiveSince returns the start of the current connection to another member.
 	ActiveSince(id uint64) time.Time
+	// RoomForState returns the disk space that this member needs to receive the leader's state; 0 unless it lacks that.
+	RoomForState(applied uint64) int64
 }
 
 // commands proposes commands to the log, implemented by proposal.Log.
