@@ -1,9 +1,9 @@
 // Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
-// list of invariants after every step. A seed selects one of nine kinds of runs (kinds_test.go).
+// list of invariants after every step. A seed selects one of ten kinds of runs (kinds_test.go).
 //
 // # Swarms
 //
-// Two seeds in 5 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
+// About a third of the seeds are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
 // linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
 // time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
 // serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
@@ -56,6 +56,13 @@
 // One seed in 20 maintains the data of package uneven while each sync takes 10 ms or more (uneven_test.go). A
 // compaction must not grow the file by more than its pieces need, a task must end within a time that follows from the
 // size of the file, and a lease that is renewed in time must not expire.
+//
+// # Small disks
+//
+// One seed in 40 gives the members disks of equal or unequal sizes, far below their quota, and writes twice as much as
+// the smallest one holds (disks_test.go). The content stays below a quarter of that disk. One member at a time loses
+// its power, stops, is partitioned or has a slow disk. With automatic recovery, no client may see NOSPACE, and every
+// member must catch up in the end.
 //
 // # Runs with all kinds of steps
 //

@@ -32,6 +32,9 @@ var damageAt = []uint64{0, 18}
 // livenessAt are the seeds of a cycle that leave a minority sick.
 var livenessAt = []uint64{13, 17}
 
+// In every second cycle, the run at disksAt fills small disks.
+const disksAt = 7
+
 // Days and years take much longer than the other runs. There is one of each in longCycle seeds.
 const longCycle, dayAt, yearAt = 200, 197, 198
 
@@ -48,6 +51,8 @@ func kindOf(seed uint64) runKind {
 		return runKind{name: "panic", simulate: (*run).panic}
 	case seed%cycle == unevenAt:
 		return runKind{name: "uneven", simulate: (*run).uneven}
+	case seed%(2*cycle) == cycle+disksAt:
+		return runKind{name: "disks", simulate: (*run).smallDisks}
 	case slices.Contains(damageAt, seed%cycle):
 		return runKind{name: "damage", simulate: (*run).damageRun}
 	case slices.Contains(livenessAt, seed%cycle):
@@ -61,7 +66,7 @@ func kindOf(seed uint64) runKind {
 // seeds yields the seeds of the test, until one fails.
 func seeds(t *testing.T) iter.Seq[uint64] {
 	first, single := longrun.Seed(t)
-	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110, 243, 18, 20, 38, 13, 37}
+	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110, 243, 18, 20, 38, 13, 37, 27}
 	switch {
 	case single:
 		fixed = []uint64{first}

@@ -1,0 +1,53 @@
+package command
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file has the parts of TestAnyFullDatabase for stories in which the disk is the limit.
+
+// drawDisks makes the disk the limit. Such a story writes twenty times as much, so it has large values and no leases.
+func (p *playedStory) drawDisks() {
+	p.disk = oneOf[int64](p.rng, 56, 64, 80) << 20
+	p.unequal = p.rng.IntN(2) == 0
+	p.quota = p.disk - 24<<20 // the disk less its reserve and the WAL
+	p.valueBytes = oneOf(p.rng, 9000, 14_000, 50_000)
+	p.load = strings.Replace(p.load, "leases", "mixed", 1)
+	p.tried = slices.DeleteFunc(p.tried, func(action string) bool { return action == "defrag" || action == "quota" })
+}
+
+func (p *playedStory) sizeDisks() {
+	for i, m := range p.c.Members() {
+		size := p.disk
+		if p.unequal && i > 0 {
+			size = oneOf(p.rng, size, size*9/8, size*9/8, 4*size)
+		}
+		m.SizeDisk(size)
+	}
+}
+
+// checkLeftBehind ends a story with disks. The content takes more than a quarter of a disk, so the others may have
+// continued without a member. The status must name such a member, and more space must let it catch up.
+func (p *playedStory) checkLeftBehind() {
+	if p.disk == 0 || p.t.Failed() {
+		return
+	}
+	revision := p.c.Leader().Server().Revision()
+	time.Sleep(time.Minute)
+	for _, m := range p.c.Members() {
+		if m.Running() && m.Server().Revision() < revision {
+			status, _ := runAt(p.t, p.c, "maintenance status")
+			status = strings.Join(strings.Fields(status), " ")
+			if !strings.Contains(status, "the disk of "+m.Name) || strings.Contains(status, "Tolerates the loss") {
+				p.t.Errorf("%s cannot catch up, but the status is: %s", m.Name, status)
+			}
+		}
+	}
+	for _, m := range p.c.Members() {
+		m.SizeDisk(0)
+	}
+	p.c.WaitRevision(revision)
+	time.Sleep(time.Minute) // for the next attempt to commit
+}
