@@ -1,8 +1,12 @@
 package clientpath_test
 
 import (
+	"bufio"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,5 +68,46 @@ func TestClockFollowsRealTime(t *testing.T) {
 	}
 	if passed := time.Since(real); passed < minute/200 {
 		t.Errorf("a minute passed in %v at a speed of 100", passed)
+	}
+}
+
+// TestUndeliveredRequestLeavesTheClock sends HTTP requests that cannot reach the member, on an old and a new
+// connection.
+func TestUndeliveredRequestLeavesTheClock(t *testing.T) {
+	c, _ := Start(t, Frozen)
+	endpoint, _, _ := strings.Cut(Do(t, c, "client a"), ",")
+	send := func(conn net.Conn) net.Conn {
+		Must(fmt.Fprint(conn, "GET /version HTTP/1.1\r\nHost: member\r\n\r\n"))
+		return conn
+	}
+	receive := func(conn net.Conn) {
+		Must(io.Copy(io.Discard, Must(http.ReadResponse(bufio.NewReader(conn), nil)).Body))
+	}
+	for fault, end := range map[string]string{"isolate a": "heal", "pause 1": "resume 1"} {
+		old := send(Must(net.Dial("tcp", endpoint)))
+		receive(old)
+		Do(t, c, fault)
+		before := *Status(t, c).Time
+		conns := []net.Conn{send(old), send(Must(net.Dial("tcp", endpoint)))}
+		time.Sleep(200 * time.Millisecond) // virtual time must not pass meanwhile
+		if passed := Status(t, c).Time.Sub(before); passed > time.Second {
+			t.Errorf("after %s, %v passed", fault, passed)
+		}
+		Do(t, c, end)
+		for _, conn := range conns {
+			receive(conn)
+			conn.Close()
+		}
+	}
+}
+
+func TestHTTPRequestGetsTheTimeThatItNeeds(t *testing.T) {
+	c, _ := Start(t, Frozen)
+	Do(t, c, "message-delay 50ms")
+	request := Must(http.NewRequestWithContext(Request(t), http.MethodGet, "http://"+c.Endpoints()[0]+"/health", nil))
+	response := Must(http.DefaultClient.Do(request))
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Error(response.Status)
 	}
 }

@@ -51,8 +51,11 @@ type link struct {
 	toMember chan []byte
 	credit   chan struct{} // has an element for each chunk that may be sent to the client
 	cancel   context.CancelFunc
-	// endCall ends the current HTTP/1 request, which counts as an open call until the member responds. It is nil if
-	// there is no such request. gRPC calls are counted by the observer in the member instead.
+
+	// requested is set while an HTTP/1 request is on its way to the member; see memberConn.
+	requested atomic.Bool
+	// endCall ends the HTTP/1 request that the member handles, or is nil if there is none. gRPC calls are counted by
+	// the observer instead.
 	endCall atomic.Pointer[func()]
 }
 
@@ -94,7 +97,7 @@ func (l *link) carry() {
 			err = net.ErrClosed
 			continue
 		}
-		b.Do(func() { l.pass(data) })
+		b.Do(func() { l.toMember <- data })
 		if l.plainHTTP2.Load() {
 			sent.read(data, l.noticeFrame)
 		}
@@ -209,17 +212,6 @@ func (l *link) open() {
 	go l.join(ctx)
 }
 
-// pass sends data from the client to the member. The driver calls it.
-func (l *link) pass(data []byte) {
-	if isRequest(data) {
-		end := l.at.to.Observer().beginCall(context.Background(), true, vclock.CallTime)
-		if last := l.endCall.Swap(&end); last != nil {
-			(*last)()
-		}
-	}
-	l.toMember <- data
-}
-
 // join connects to the member and carries the bytes in both directions until the client or the member disconnects.
 func (l *link) join(ctx context.Context) {
 	conn, err := l.path.Network.Host(l.at.from.host).Dial(ctx, l.at.to.attached().Address())
@@ -232,6 +224,7 @@ func (l *link) join(ctx context.Context) {
 	for data := range l.toMember {
 		if isRequest(data) {
 			l.path.ShowSizes(ctx, l.at.to.name) // for /metrics
+			l.requested.Store(true)
 		}
 		if err == nil {
 			_, err = conn.Write(data)
@@ -253,12 +246,22 @@ func (l *link) receive(conn net.Conn) {
 		<-l.credit
 		n, err := conn.Read(buffer)
 		if n > 0 {
-			l.answered()
 			l.toClient <- bytes.Clone(buffer[:n])
 		}
 		if err != nil {
 			return
 		}
+	}
+}
+
+// arrived is called when the member has read bytes. If they begin a request, a frozen clock runs until answered.
+func (l *link) arrived() {
+	if !l.requested.Swap(false) {
+		return
+	}
+	end := l.at.to.Observer().beginCall(context.Background(), true, vclock.CallTime)
+	if last := l.endCall.Swap(&end); last != nil {
+		(*last)()
 	}
 }
 
@@ -283,30 +286,3 @@ func requestLine(data []byte) []byte {
 	}
 	return line
 }
-
-// Patient is a listener whose connections have no read and write timeouts. Virtual time may pass so fast that clients
-// could not send their next bytes in time.
-type Patient struct{ net.Listener }
-
-func (l Patient) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return patientConn{conn}, nil
-}
-
-type patientConn struct{ net.Conn }
-
-// lasting removes a deadline in the future: it returns the zero time, which means no deadline. It does not change a
-// deadline in the past, because members use such a deadline to end a read at once, not as a timeout.
-func lasting(t time.Time) time.Time {
-	if t.After(time.Now()) {
-		return time.Time{}
-	}
-	return t
-}
-
-func (c patientConn) SetDeadline(t time.Time) error      { return c.Conn.SetDeadline(lasting(t)) }
-func (c patientConn) SetReadDeadline(t time.Time) error  { return c.Conn.SetReadDeadline(lasting(t)) }
-func (c patientConn) SetWriteDeadline(t time.Time) error { return c.Conn.SetWriteDeadline(lasting(t)) }

@@ -137,7 +137,7 @@ func (r relayed) open() error {
 	if err != nil {
 		return err
 	}
-	front, err := relay.Open(clientpath.Patient{Listener: l}, r.config)
+	front, err := relay.Open(r.path.MemberListener(l), r.config)
 	if err == nil {
 		r.relays.Store(r.member.Number, front)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"time"
@@ -57,11 +56,10 @@ func Start(s Settings) (*Cluster, error) {
 		p.port.Attach(p)
 		return nil
 	}
-	patient := func(l net.Listener) net.Listener { return clientpath.Patient{Listener: l} }
 	c.fleet.Audit = s.Audit
 	c.fleet.Runner = &fleet.Machines{
 		Founders: s.Members, Network: c.path.Network, Messages: c.messages, NewDir: c.files.newDir,
-		Options: machine.Options{TLS: s.ClientTLS, ClientListener: patient}, Audit: s.Audit,
+		Options: machine.Options{TLS: s.ClientTLS, ClientListener: c.path.MemberListener}, Audit: s.Audit,
 		Configure: func(number int, cfg *config.Config) server.Options {
 			c.configure(number, cfg)
 			observe := func(tracing.Config) (tracing.Tracer, error) { return c.path.Port(number).Observer(), nil }
