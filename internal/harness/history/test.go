@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -82,8 +83,8 @@ func (t *Test) Check(ctx context.Context, afterCleanup bool) (unmet []string) {
 const shownCauses = 3
 
 // Report returns the timeline, the leases that the cluster has renewed, and the mistakes of clients that the traffic
-// shows.
-func (t *Test) Report() string {
+// shows. If it shows none, the report ends with guess.
+func (t *Test) Report(guess string) string {
 	var lines []string
 	for _, cause := range t.Traffic.Test().Causes() {
 		// The timeline itself shows errors.
@@ -91,5 +92,5 @@ func (t *Test) Report() string {
 			lines = append(lines, "\nPossible cause: "+cause.Text+". "+cause.Remedy)
 		}
 	}
-	return t.Timeline.Text() + t.Changes.RenewalsText() + strings.Join(lines, "")
+	return t.Timeline.Text() + t.Changes.RenewalsText() + cmp.Or(strings.Join(lines, ""), guess)
 }
