@@ -245,7 +245,7 @@ func parseSize(text string) (int64, error) {
 		spelled += "iB"
 	}
 	size, err := humanize.ParseBytes(spelled)
-	if err != nil || size > mostInputBytes {
+	if err != nil || size > mostInputBytes || strings.Contains(text, ",") {
 		return 0, fmt.Errorf("%q is not a number up to %dM", text, mostInputBytes>>20)
 	}
 	return int64(size), nil

@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // likeVariable has the default of --like.
@@ -61,7 +62,7 @@ func memberEnv(environ []string, members int) []string {
 
 func longestAdvance() (time.Duration, error) {
 	text := cmp.Or(os.Getenv(longestAdvanceVariable), "1m")
-	longest, err := time.ParseDuration(text)
+	longest, err := config.ParseSpan(text)
 	if err != nil || longest <= 0 {
 		return 0, fmt.Errorf("%s must be a positive duration, such as 90s or 5m (set to %q)", longestAdvanceVariable, text)
 	}

@@ -21,6 +21,9 @@ func TestTypedAndRequested(t *testing.T) {
 		{"slow-disk 2 200ms", "/slow-disk/2?by=200ms", Command{Verb: "slow-disk", Member: 2, By: 200 * time.Millisecond}},
 		{"advance 1d", "/advance?by=1d", Command{Verb: "advance", By: 24 * time.Hour}},
 		{"advance until=key-gone key=a=b", "/advance?until=key-gone&key=a%3Db", Command{Verb: "advance", Until: "key-gone", Key: "a=b"}},
+		{"advance 1d12h", "/advance?by=1d12h", Command{Verb: "advance", By: 36 * time.Hour}},
+		{"narrow-link 1 1KiB", "/narrow-link/1?rate=1024", Command{Verb: "narrow-link", Member: 1, Rate: 1024}},
+		{"restore bump=0", "/restore?bump=0", Command{Verb: "restore"}},
 		{"advance leader", "/advance?until=leader", Command{Verb: "advance", Until: "leader"}},
 		{"advance key-gone a", "/advance?until=key-gone&key=a", Command{Verb: "advance", Until: "key-gone", Key: "a"}},
 		{"alarm nospace 2", "/alarm/nospace?member=2", Command{Verb: "alarm", What: "nospace", Member: 2}},
@@ -67,6 +70,8 @@ func TestMistakesAreNamed(t *testing.T) {
 		"fail hang share=20":          "at most 1",
 		"fail hang count=0":           "at least 1",
 		"fail lost-answer only=reads": "never applies to reads",
+		"compact 0":                   "from 1 to",
+		"restore bump=-1":             "from 0 to",
 		"clock NaN":                   "0 to 1000000",
 	} {
 		if _, err := ParseLine(typed); err == nil || !strings.Contains(err.Error(), want) {
