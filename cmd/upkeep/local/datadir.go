@@ -181,7 +181,7 @@ func (d *dataDir) isDeleted() bool {
 func (d *dataDir) keepOwner() {
 	paths, _ := memberDirs(d.path) // best effort, like the change itself
 	for _, pattern := range []string{
-		"tls", nextDir, previousDir, layoutFile, logName + "*", engine.RescuedFiles, ".gitignore",
+		"tls", nextDir, previousDir, layoutFile, logName + "*", engine.RescuedFiles, engine.KeptDir, ".gitignore",
 	} {
 		found, _ := vfs.Find(d.path, pattern)
 		paths = append(paths, found...)

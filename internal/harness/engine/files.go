@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
@@ -21,6 +23,10 @@ const SnapshotFiles = temporaryPrefix + "*.db"
 // RescuedFiles is the pattern of the names of the snapshots whose restore has not completed. They may be the only copy
 // of the data, so they are never deleted.
 const RescuedFiles = rescuedPrefix + "*.db"
+
+// KeptDir is the directory in Settings.DataDir for the snapshots of a cluster that keeps its data. Only the user
+// deletes them.
+const KeptDir = "snapshots"
 
 const temporaryPrefix, rescuedPrefix = "temporary-snapshot-", "unfinished-restore-"
 
@@ -51,12 +57,36 @@ func (f *files) save(ctx context.Context, o fleet.Operator, m *fleet.Member) (st
 	})
 }
 
-// load copies a user's file, which may be in the directory of a member, and makes it the snapshot of the same name.
-func (f *files) load(ctx context.Context, name, dir string) error {
-	path := name
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, name)
+// keptPath returns the file for a snapshot of a cluster that keeps its data. The name may have any characters.
+func (f *files) keptPath(name string) string {
+	return filepath.Join(f.dir, KeptDir, url.QueryEscape(name)+".db")
+}
+
+// keep moves a file from save to keptPath, where it outlasts resets and this run.
+func (f *files) keep(name, path string) error {
+	err := os.MkdirAll(filepath.Join(f.dir, KeptDir), 0o700)
+	if err == nil {
+		err = vfs.RenameDurably(vfs.OS{}, path, f.keptPath(name))
 	}
+	if err != nil {
+		f.discard(path)
+	}
+	return err
+}
+
+// keptNames returns the names of the snapshots in KeptDir.
+func (f *files) keptNames() (names []string) {
+	paths, _ := vfs.Find(filepath.Join(f.dir, KeptDir), "*.db") // the directory may not exist
+	for _, path := range paths {
+		if name, err := url.QueryUnescape(strings.TrimSuffix(filepath.Base(path), ".db")); err == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// load copies a user's file, which may be in the directory of a member, and makes it the snapshot with a name.
+func (f *files) load(ctx context.Context, name, path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return cmp.Or(err, errors.New("it is not a regular file"))
 	}

@@ -46,6 +46,7 @@ func Drive(s Settings, r fleet.Runner) (*Processes, error) {
 	if c.flags.Store(config.Default()); s.Configure != nil {
 		s.Configure(c.flags.Load())
 	}
+	c.backups.use(c.flags.Load().Upkeep.BackupTo)
 	p := &Processes{Cluster: c}
 	c.fleet.Runner, c.fleet.Patience, c.fleet.Adopted, c.prepare = r, processPatience, p.attach, p.prepare
 	c.fleet.LastNumber = s.Members // the last members may have been removed in an earlier run

@@ -31,6 +31,7 @@ func restart(c *Cluster, ctx context.Context, command verbs.Command) (string, er
 	if err != nil {
 		return "", verbs.Conflict("%s was not restarted: %v", m.Name, err)
 	}
+	c.backups.use(cfg.Upkeep.BackupTo)
 	c.addedFlags = append(c.addedFlags, addedFlags{m.Number, cfg, undo})
 	said, err := stopAndStart(c, ctx, command)
 	if err != nil && m.MustRun() != nil {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
@@ -115,4 +117,30 @@ func TestSnapshotBesideAFileOfItsName(t *testing.T) {
 	if said, err := c.Do(t.Context(), command); err != nil || !strings.Contains(said, "from revision 3") {
 		t.Errorf("the restore returns %q, %v", said, err)
 	}
+}
+
+func TestClusterThatKeepsItsDataKeepsItsSnapshots(t *testing.T) {
+	dir := t.TempDir()
+	start := func(t *testing.T) (*engine.Cluster, *clientv3.Client) {
+		t.Cleanup(func() { os.RemoveAll(filepath.Join(dir, "2")) }) // virtual members cannot continue with their data
+		return Start(t, func(s *engine.Settings) { s.Members, s.Speed, s.DataDir, s.KeepsData = 1, 0, dir, true })
+	}
+	t.Run("first run", func(t *testing.T) {
+		c, client := start(t)
+		Do(t, c, "snapshot ../mine")
+		Put(t, client, "saved")
+		HasLines(t, Do(t, c, "snapshot ../mine"), `in .*snapshots.\.\.%2Fmine\.db$`)
+		Refused(t, c, "reset", "to confirm")
+		Do(t, c, "reset")
+	})
+	t.Run("next run", func(t *testing.T) {
+		c, _ := start(t)
+		Refused(t, c, "restore", "the snapshots are ../mine")
+		for range 2 {
+			Do(t, c, "restore ../mine")
+			if Count(t, Connect(t, c), "saved") != 1 {
+				t.Error("the key is lost")
+			}
+		}
+	})
 }

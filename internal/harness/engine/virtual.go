@@ -98,6 +98,7 @@ func (c *Cluster) configure(number int, cfg *config.Config) {
 		cfg.ClientTLS, cfg.PeerTLS = c.settings.MemberTLS, c.settings.MemberTLS
 	}
 	c.flags.Store(cfg)
+	c.backups.use(cfg.Upkeep.BackupTo)
 	cfg.AdvertiseClientURLs = []url.URL{*c.clientURL(number)}
 	// Clients send and answer gRPC pings in real time, so limits in virtual time would be wrong for them.
 	cfg.GRPCKeepAliveInterval, cfg.GRPCKeepAliveMinTime = 0, 0

@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
 )
 
 // Start starts the members of a plan. It does not wait until processes serve clients; see [Cluster.Await].
@@ -40,6 +41,7 @@ func Start(cfg Config) (_ *Cluster, err error) {
 		return nil, err
 	}
 	cfg.Engine.MemberTLS, cfg.Engine.Configure = flags.ClientTLS, func(c *config.Config) { *c = *flags }
+	cfg.Engine.OpenBackups = s3.Open
 	c, err := newCluster(cfg)
 	if err != nil {
 		return nil, err
