@@ -131,6 +131,20 @@ var onEtcd = map[string]string{
 	"java":   `1 tests aborted.*\n.* 1 tests successful.*\n.* 2 tests failed`,
 }
 
+// TestGoSubtestsShareACluster checks which test a refused command ends, with and without the method For.
+func TestGoSubtestsShareACluster(t *testing.T) {
+	t.Parallel()
+	out, _ := suites["go"](t, "testdata/subtests/go").cmd(t).CombinedOutput() // some tests fail on purpose
+	for _, want := range []string{
+		"PASS: TestShared ", "SKIP: TestShared/skips", "PASS: TestShared/passes", "FAIL: TestRefused/fails",
+		"FAIL: TestForgotten ", "must call For(t)", "PASS: TestUnrelated",
+	} {
+		if !bytes.Contains(out, []byte(want)) {
+			t.Fatalf("the output lacks %q:\n%s", want, out)
+		}
+	}
+}
+
 // TestServices runs the suites of the example services. With -repeat and -workers, it looks for failures that depend on timing.
 func TestServices(t *testing.T) {
 	if testing.Short() {
