@@ -78,7 +78,11 @@ func (a *app) usage(cmd *cobra.Command, s *stopped, r *inspectpb.UsageRequest) e
 			return nil
 		})
 	}
-	return inspectEither(a, cmd, s, r, live, files, func(p *printer.Inspect, r *inspectpb.UsageResponse) error {
-		return p.Usage(r, writers)
+	return inspectEither(a, cmd, s, r, live, files, func(p *printer.Inspect, resp *inspectpb.UsageResponse) error {
+		if len(r.Key) > 0 && resp.Total.GetWrites() == 0 {
+			_, err := databaseIn(string(r.Key))
+			return p.NoUsage(resp, r.Key, err == nil && s.dataDir == "")
+		}
+		return p.Usage(resp, writers)
 	})
 }

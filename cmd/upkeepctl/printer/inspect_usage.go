@@ -9,6 +9,18 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
+// NoUsage prints the result for a prefix that matches nothing. isFile says that a file has the same name.
+func (p *Inspect) NoUsage(r *inspectpb.UsageResponse, prefix []byte, isFile bool) error {
+	if done, err := p.asJSON(r); done {
+		return err
+	}
+	p.line("The prefix %s has no keys and no history.", bytesText(prefix, int64(len(prefix))))
+	if isFile {
+		p.line("To inspect the file or directory of this name, put --data-dir before it.")
+	}
+	return nil
+}
+
 // Usage prints the space that keys use, by prefix, and the clients that write the most, if they are given. The JSON
 // output does not contain the writers.
 func (p *Inspect) Usage(r *inspectpb.UsageResponse, writers ...*inspectpb.WritersResponse) error {
