@@ -32,6 +32,14 @@ func list(out io.Writer) {
 	fmt.Fprintf(out, "Or watch only the short stories:    %s learn --scenes\n", helptext.Upkeep())
 }
 
+// firstLabOf returns the label of the first lab of a chapter, given its number. It returns other names unchanged.
+func firstLabOf(name string) string {
+	if chapter, err := strconv.Atoi(name); err == nil && chapter >= 1 && chapter <= len(lessons.Course()) {
+		return fmt.Sprintf("%d.1", chapter)
+	}
+	return name
+}
+
 // explainNumber says which lab a plain number starts, and how to get the chapter with this number.
 func explainNumber(number int) string {
 	text := fmt.Sprintf("The number %d names the file of lab %s, and not a chapter.", number, lessons.Label(number))

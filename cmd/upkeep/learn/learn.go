@@ -24,6 +24,9 @@ const interrupted = 130
 
 // learn runs the lab and returns the exit code.
 func (o *options) learn() (code int, err error) {
+	if o.byPerson() {
+		o.lab = firstLabOf(o.lab)
+	}
 	l, number, err := o.open()
 	if err != nil {
 		return 1, err
@@ -95,6 +98,12 @@ func (o *options) learn() (code int, err error) {
 	}
 	t.suggestNext("lab/" + strconv.Itoa(number))
 	return code, nil
+}
+
+// byPerson reports whether a person will do a lab in a terminal.
+func (o *options) byPerson() bool {
+	return !o.yes && !o.check && !o.rescue &&
+		term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
 }
 
 // start starts the cluster and the session of t, takes the session to a step, and prints how to reach both from another

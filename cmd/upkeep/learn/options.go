@@ -18,6 +18,7 @@ const usageFormat = `Usage:
   upkeep learn                list the chapters and their labs
   upkeep learn --browser      take the whole course in a browser
   upkeep learn [flags] 2.1    do lab 2.1 on a small temporary cluster
+  upkeep learn [flags] 2      in a terminal, begin chapter 2
   upkeep learn [flags] FILE   do a lab that you wrote (see docs/course.md)
   upkeep learn rescue         list the rescue missions
   upkeep learn rescue full    repair a cluster that is full

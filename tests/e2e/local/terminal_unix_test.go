@@ -127,6 +127,13 @@ func TestPrompt(t *testing.T) {
 	}
 }
 
+func TestNumberMeansAChapterOnlyForAPerson(t *testing.T) {
+	term := newDeveloper(t).openTerminal()
+	term.types("upkeep learn 3 --base-port $port </dev/null\n", "Lab 2.1", "ready> ")
+	term.types("upkeep learn 3 --base-port $port\n", "Lab 3.1", "[Enter]")
+	term.types("quit\r", "ready> ")
+}
+
 // TestOnePrompt types the same lines at the prompt of a local cluster and in a lab.
 func TestOnePrompt(t *testing.T) {
 	for command, prompt := range map[string]string{"local --virtual --members 1": "upkeep> ", "learn 1.1": "[Enter]"} {
