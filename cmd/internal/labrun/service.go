@@ -17,7 +17,12 @@ type services struct {
 	mu      sync.Mutex // guards cancel
 	cancel  []context.CancelFunc
 	running sync.WaitGroup
+	// processed is the set of the keys that workers have put below NAME/done/. Other clients can put such keys, too.
+	processed sync.Map
 }
+
+// doneKey returns the key that a worker puts when it has processed a key.
+func doneKey(name, key string) string { return name + "/done/" + key }
 
 func (s *services) stop() {
 	s.mu.Lock()
@@ -48,7 +53,7 @@ func (s *services) serve(url, name, prefix string) error {
 	if err != nil {
 		return err
 	}
-	w := worker{client, name, prefix}
+	w := worker{client, name, prefix, &s.processed}
 	s.every(workerPause, func(ctx context.Context) {
 		if err := w.work(ctx); err != nil {
 			_, _ = client.Put(ctx, name+"/error", err.Error()) // if this fails too, the worker still tries again after the pause
@@ -70,6 +75,7 @@ const workerPause = 500 * time.Millisecond
 type worker struct {
 	client       *clientv3.Client
 	name, prefix string
+	processed    *sync.Map // see services
 }
 
 // work watches from the revision in NAME/next until the watch fails, or until another client changes NAME/next.
@@ -142,6 +148,9 @@ func (w worker) move(ctx context.Context, next int64) error {
 }
 
 func (w worker) process(ctx context.Context, key string) error {
-	_, err := w.client.Put(ctx, w.name+"/done/"+key, "yes")
+	_, err := w.client.Put(ctx, doneKey(w.name, key), "yes")
+	if err == nil {
+		w.processed.Store(doneKey(w.name, key), nil)
+	}
 	return err
 }

@@ -75,7 +75,7 @@ func SessionCommand(session *lab.Session) shell.Command {
 func (r *Runner) shellConfig(endpoint func(context.Context) string) shell.Config {
 	commands := map[string]shell.Command{
 		"write": r.write, "wait": r.wait, "sleep": r.sleep, "every": r.every, "serve": r.serve, "etcd": r.etcd,
-		"timeout": timeout(0), "retry": retry, "await": await, "verify": r.verify,
+		"timeout": timeout(0), "retry": retry, "await": await, "verify": r.verify, "served": r.served,
 	}
 	for _, v := range verbs.Table {
 		commands[v.Name] = r.verb

@@ -3,6 +3,7 @@ package labrun
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -51,5 +52,21 @@ func (r *Runner) verify(ctx context.Context, c *shell.Call) error {
 		}
 		return none, nil
 	})
+	return err
+}
+
+// served has the name of a service and the arguments of write. It fails unless this service itself has processed the
+// keys.
+func (r *Runner) served(_ context.Context, c *shell.Call) error {
+	if len(c.Args) != 3 {
+		return errors.New("served needs a name, a number and a key")
+	}
+	w, err := lab.ParseWrite(c.Args[1:])
+	for number := 1; err == nil && number <= w.Count; number++ {
+		key := string(keyOf(w, number))
+		if _, found := r.services.processed.Load(doneKey(c.Args[0], key)); !found {
+			err = fmt.Errorf("%s has not processed %s", c.Args[0], key)
+		}
+	}
 	return err
 }

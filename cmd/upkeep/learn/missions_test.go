@@ -82,6 +82,7 @@ var attempts = map[string][]attempt{
 	},
 	"stuck": {
 		{"x-", "etcdctl put packing/next 16"},
+		{"x-", "write 20 packing/done/orders/#; etcdctl put packing/next $rev"},
 		{"x!", "etcdctl del orders/ --prefix; etcdctl del packing/next; " + forget},
 		{"xx", "etcdctl put packing/next $rev; write 20 orders/# 100B"},
 	},
