@@ -117,7 +117,7 @@ func problems(members []verbs.MemberStatus) (text string) {
 }
 
 var remedies = map[string]string{
-	"NOSPACE": "Writes fail until you compact, defrag and disarm.",
+	"NOSPACE": "Writes fail until the cluster is compacted, defragmented and disarmed.",
 	"CORRUPT": "upkeepctl maintenance status says what to do.",
 }
 

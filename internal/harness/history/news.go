@@ -15,6 +15,8 @@ type Report struct {
 	Text string
 	// Frequent is set for a compaction. With a fast clock, there is one every few seconds.
 	Frequent bool
+	// Minor is set for a compaction that has deleted nothing. It matters only to a user who has asked for it.
+	Minor bool
 	// Verb is the command that can cause this event, or "".
 	Verb string
 }
@@ -130,13 +132,15 @@ func sharedEvent(message string, f logFields) (r Report) {
 		r.Text = "The history was compacted at revision " + f.text("compact-revision") + "."
 		var deleted int
 		if _, err := fmt.Sscan(f.text("number-of-keys-compacted"), &deleted); err == nil {
+			r.Minor = deleted == 0
 			r.Text = fmt.Sprintf("The compaction at revision %s has deleted %s.",
 				f.text("compact-revision"), english.Plural(deleted, "old change", ""))
 		}
 	case "alarm raised":
 		r.Verb = "alarm"
 		if r.Text = alarm + " is raised. maintenance status says what to do."; f.text("alarm") == "NOSPACE" {
-			r.Text = alarm + " is raised. Puts fail until you compact, defrag and disarm."
+			// The log does not say whether the user has to do this, or the automatic recovery.
+			r.Text = alarm + " is raised. Puts fail until the cluster is compacted, defragmented and disarmed."
 		}
 	case "alarm disarmed":
 		r.Verb, r.Text = "disarm", alarm+" is cleared."

@@ -39,7 +39,7 @@ func TestNews(t *testing.T) {
 		want := []string{
 			"m1 leads now (term 2).",
 			"m2 leads now (term 3, after 1.2 s).",
-			"The alarm NOSPACE of m3 is raised. Puts fail until you compact, defrag and disarm.",
+			"The alarm NOSPACE of m3 is raised. Puts fail until the cluster is compacted, defragmented and disarmed.",
 			"The compaction at revision 7 has deleted 1 old change.",
 			"Defragmentation waits until all members are healthy: m1 does not answer.",
 			"m3 was defragmented, from 4.0 KiB to 2.0 KiB.",

@@ -14,32 +14,49 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// TestReadmeStory types the commands in the text blocks of the README, and waits for each line of output that it shows.
-func TestReadmeStory(t *testing.T) {
+// storyStep is a command in the README, with the output that it shows.
+type storyStep struct{ command, shown string }
+
+// startStory starts the cluster of the text blocks in the README, and returns their further steps.
+func startStory(t *testing.T, d *developer) (term *terminal, steps []storyStep) {
 	readme := must[[]byte](t)(os.ReadFile(filepath.Join(proc.Root(t), "README.md")))
 	story := ""
 	for _, block := range regexp.MustCompile("(?s)```text\n(.*?)```").FindAllSubmatch(readme, -1) {
 		story += string(block[1])
 	}
-	steps := strings.Split(story, "upkeep> ")
-	flags, found := strings.CutPrefix(steps[0], "$ bin/upkeep local ")
-	if !found || len(steps) == 1 {
+	parts := strings.Split(story, "upkeep> ")
+	flags, found := strings.CutPrefix(parts[0], "$ bin/upkeep local ")
+	if !found || len(parts) == 1 {
 		t.Fatalf("the README has no story that starts a cluster:\n%s", story)
 	}
-
-	d := newDeveloper(t)
-	term := d.openTerminal()
+	for _, part := range parts[1:] {
+		command, shown, _ := strings.Cut(part, "\n")
+		steps = append(steps, storyStep{command, shown})
+	}
+	term = d.openTerminal()
 	term.types("upkeep local --base-port $port "+flags, "upkeep> ")
-	for _, step := range steps[1:] {
-		command, shown, _ := strings.Cut(step, "\n")
-		term.enters("advance 2s", "passed") // while a reader types, the followers finish the previous command
-		before := len(term.output.String())
-		term.enters(command, "")
-		for line := range strings.Lines(shown) {
+	return term, steps
+}
+
+// follows types a step, and returns a function that returns all output since then.
+func (term *terminal) follows(step storyStep) (printed func() string) {
+	term.enters("advance 10s", "passed") // the cluster works while a reader types
+	before := len(term.output.String())
+	term.enters(step.command, "")
+	return func() string { return term.output.String()[before:] }
+}
+
+// TestReadmeStory types the commands in the README, and waits for each line of output that it shows.
+func TestReadmeStory(t *testing.T) {
+	d := newDeveloper(t)
+	term, steps := startStory(t, d)
+	for _, step := range steps {
+		printed := term.follows(step)
+		for line := range strings.Lines(step.shown) {
 			pattern := patternOf(line)
 			wait.ForSuccess(t, line, func() error {
-				if printed := term.output.String()[before:]; !pattern.MatchString(printed) {
-					return fmt.Errorf("the terminal shows\n%s", printed)
+				if !pattern.MatchString(printed()) {
+					return fmt.Errorf("the terminal shows\n%s", printed())
 				}
 				return nil
 			})
@@ -51,8 +68,40 @@ func TestReadmeStory(t *testing.T) {
 	}
 }
 
+// TestReadmeStoryNeedsEachStep leaves out each step of a repair, and checks that the proof of this repair fails.
+func TestReadmeStoryNeedsEachStep(t *testing.T) {
+	t.Parallel()
+	refused := func(printed string) bool { return strings.Contains(printed, "database space exceeded") }
+	lost := func(printed string) bool { return !strings.Contains(printed, "hello") }
+	for _, c := range []struct {
+		without, proof string // the beginnings of commands
+		fails          func(printed string) bool
+	}{
+		{"compact", "write 20 ", refused}, {"defrag", "write 20 ", refused}, {"disarm", "write 20 ", refused},
+		{"snapshot", "get", lost}, {"restore", "get", lost},
+		{"maintenance", "write 50 ", refused}, {"advance", "write 50 ", refused},
+	} {
+		t.Run(c.without, func(t *testing.T) {
+			term, steps := startStory(t, newDeveloper(t))
+			for _, step := range steps {
+				if strings.HasPrefix(step.command, c.without) {
+					continue
+				}
+				if printed := term.follows(step); strings.HasPrefix(step.command, c.proof) {
+					if !c.fails(printed()) {
+						t.Errorf("the story works without this step:\n%s", term.output.String())
+					}
+					term.types("quit\r", "ready> ")
+					return
+				}
+			}
+			t.Fatalf("the story has no step %q", c.proof)
+		})
+	}
+}
+
 // figure matches the parts of a line that differ between runs, after regexp.QuoteMeta.
-var figure = regexp.MustCompile(`\d\d MiB|\d\\\.\d MiB|\d+|follower|…`)
+var figure = regexp.MustCompile(`\d\d MiB|\d+|follower|…`)
 
 // patternOf returns a pattern for a line of output. Figures may differ, but a full file must not pass for a small one.
 func patternOf(line string) *regexp.Regexp {
