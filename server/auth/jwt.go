@@ -7,12 +7,13 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // TokenKind is the kind of token selected by --auth-token.
@@ -186,7 +187,7 @@ func readKey(option, path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.Certificates)
 	if err == nil && len(bytes.TrimSpace(text)) == 0 {
 		err = errors.New("the file is empty")
 	}

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // These errors prevent a member from founding a cluster with its token. Retrying does not help. The texts are those of etcd.
@@ -104,14 +104,14 @@ func (s *Service) secure() bool {
 func (s *Service) tls() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: s.InsecureSkipVerify} //nolint:gosec // set by a flag
 	if s.CertFile != "" || s.KeyFile != "" {
-		pair, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile)
+		pair, err := loadKeyPair(s.CertFile, s.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("--discovery-cert and --discovery-key: %w", err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}
 	if s.TrustedCAFile != "" {
-		text, err := os.ReadFile(s.TrustedCAFile)
+		text, err := textfile.Read(s.TrustedCAFile, textfile.Certificates)
 		if err != nil {
 			return nil, fmt.Errorf("--discovery-cacert: %w", err)
 		}
@@ -261,4 +261,17 @@ func parseFounder(text string) (Founder, error) {
 		f.PeerURLs = append(f.PeerURLs, u)
 	}
 	return f, nil
+}
+
+// loadKeyPair is tls.LoadX509KeyPair with a limit on the size of the files.
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := textfile.Read(certFile, textfile.Certificates)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyFile, textfile.Certificates)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }

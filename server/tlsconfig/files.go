@@ -7,9 +7,10 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // watched is the parsed value of one or more files. The files are read each time the value is used, so that changes take effect
@@ -32,7 +33,7 @@ func (w *watched[T]) load() (T, error) {
 	contents := make([][]byte, len(w.paths))
 	for i, path := range w.paths {
 		var err error
-		if contents[i], err = os.ReadFile(path); err != nil {
+		if contents[i], err = textfile.Read(path, textfile.Certificates); err != nil {
 			return none, err
 		}
 	}

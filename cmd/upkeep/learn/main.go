@@ -16,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -87,7 +88,7 @@ func open(name string) (l *lab.Lab, number int, err error) {
 		err = fmt.Errorf("there is no lab %s; `upkeep learn` lists the labs", name)
 	} else {
 		var content []byte
-		if content, err = os.ReadFile(name); errors.Is(err, os.ErrNotExist) {
+		if content, err = textfile.Read(name, textfile.Settings); errors.Is(err, os.ErrNotExist) {
 			err = fmt.Errorf("%w\n`upkeep learn` lists the labs and the missions", err)
 		}
 		text = string(content)

@@ -7,7 +7,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"os"
+
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // leastSecretBytes is the minimum length of a secret. A shorter one could be guessed from a recorded proof.
@@ -21,7 +22,7 @@ func ReadSecret(path string) (Secret, error) {
 	if path == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("--join-token-file: %w", err)
 	}

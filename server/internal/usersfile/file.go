@@ -20,7 +20,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,7 +57,7 @@ func Read(path string) (Users, error) {
 }
 
 func read(path string) (Users, error) {
-	content, err := os.ReadFile(path)
+	content, err := textfile.Read(path, textfile.Users)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +141,7 @@ func readPrefixes(list textfile.Value) (prefixes []string, err error) {
 // readPassword returns the content of a file, without a byte order mark and the line break at its end. It converts only UTF-16, because a
 // password may consist of any bytes.
 func readPassword(path string) (string, error) {
-	content, err := os.ReadFile(path)
+	content, err := textfile.Read(path, textfile.Settings)
 	if err != nil {
 		return "", err
 	}
