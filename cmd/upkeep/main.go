@@ -93,6 +93,10 @@ type program struct {
 	terminal       bool // stdout is a terminal
 }
 
+// exitRetired is the exit code of a start after the member has left its cluster. The unit in packaging/service does not
+// restart such a member.
+const exitRetired = 3
+
 // run serves until a signal arrives or the member stops by itself, and returns the exit code.
 func (p program) run(args, environ []string) int {
 	if len(args) > 0 && args[0] == "config" {
@@ -142,6 +146,8 @@ func (p program) run(args, environ []string) int {
 	switch {
 	case received != nil:
 		return raise(received)
+	case errors.Is(err, server.ErrRetired):
+		return exitRetired
 	case err != nil:
 		return 1
 	default:

@@ -86,6 +86,7 @@ func TestExitCodes(t *testing.T) {
 		},
 		{name: "no such log directory", args: "--log-outputs=/no/such/dir/log", want: 1, err: "upkeep: --log-outputs: open /no/such/dir/log"},
 		{name: "does not start", startErr: errors.New("port 2379 is taken"), want: 1, log: "port 2379 is taken"},
+		{name: "has left earlier", startErr: server.ErrRetired, want: 3, log: "no longer belongs"},
 		{name: "stops by itself", server: &fakeServer{done: closed, err: errors.New("disk on fire")}, want: 1, log: "disk on fire"},
 		{name: "fails to close", server: &fakeServer{done: closed, closeErr: errors.New("cannot sync")}, want: 1, log: "cannot sync"},
 		{name: "was removed", server: &fakeServer{done: closed}, want: 0, log: "starting an upkeep server"},

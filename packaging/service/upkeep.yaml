@@ -1,4 +1,5 @@
 # The settings of the service upkeep. The keys are the names of the flags that upkeep(1) describes.
+# The service ignores flags and environment variables.
 #
 #   upkeep config --config-file /etc/upkeep/upkeep.yaml    shows the resulting configuration
 #   systemctl restart upkeep                               applies a change

@@ -64,7 +64,7 @@ func TestStoppedRightAfterLeaving(t *testing.T) {
 		m.Stop()
 		m.Run()
 		c.Wait("the machine to refuse", func() bool { return m.Ended() != nil || m.Running() && m.IsVoter() })
-		if err := m.Ended(); err == nil || !strings.Contains(err.Error(), "has left its cluster on purpose") {
+		if err := m.Ended(); !errors.Is(err, server.ErrRetired) || !strings.Contains(err.Error(), "on purpose") {
 			t.Errorf("the machine has started again, with %v", err)
 		}
 		c.Forget(m)

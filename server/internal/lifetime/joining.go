@@ -120,8 +120,8 @@ func (s *Starter) becomeMember(ctx context.Context) error {
 
 func errHasLeft(cfg *config.Config) error {
 	dir := boot.NewDir(cfg)
-	return fmt.Errorf("this machine has left its cluster on purpose, and does not join again by itself: to let it join as a new member, "+
-		"delete %s. %s", dir.Data(), dir.Salvage())
+	return retiredError{fmt.Errorf("this machine has left its cluster on purpose, and does not join again by itself: "+
+		"to let it join as a new member, delete %s. %s", dir.Data(), dir.Salvage())}
 }
 
 // roomInterval is the interval at which a member with old data checks the free space of its disk.

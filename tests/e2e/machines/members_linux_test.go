@@ -220,7 +220,7 @@ func TestLeave(t *testing.T) {
 	m3.ends(0)
 	n.has("m1 m2 m4", "")
 	m3.start(join()...)
-	m3.ends(1)
+	m3.ends(3)
 	m3.says("this machine has left its cluster on purpose", "to let it join as a new member, delete default.etcd/member")
 	m1.whenHealthy("member", "remove", "m2")
 	m2.ends(0)
