@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,12 +60,15 @@ func (r *Restorer) allWell(ctx context.Context) ([]uint64, error) {
 
 // confirmSnapshot returns an error if Options.Confirm is not the hash of the snapshot.
 func confirmSnapshot(ctx context.Context, path, confirm string) error {
-	if err := snapshot.Verify(ctx, path); err != nil {
-		return refuse("the snapshot cannot be used: %s", err)
+	var trailer string
+	err := snapshot.Verify(ctx, path)
+	if err == nil {
+		trailer, err = snapshot.Trailer(path)
+	} else if errors.Is(err, snapshot.ErrMissingHash) {
+		err = snapshot.CheckRestored(ctx, path) // the hash in confirm shows that the upload is intact
 	}
-	trailer, err := snapshot.Trailer(path)
 	if err != nil {
-		return err
+		return refuse("the snapshot cannot be used: %s", err)
 	}
 	info, err := snapshot.Status(ctx, path, snapshot.FileOptions{})
 	if err != nil {
@@ -72,10 +76,10 @@ func confirmSnapshot(ctx context.Context, path, confirm string) error {
 	}
 	short := fmt.Sprintf("%x", info.Hash)
 	switch strings.ToLower(confirm) {
-	case trailer, short:
-		return nil
 	case "":
 		return refuse("confirm the restore with the hash of the snapshot, %s, which `snapshot status` also shows", short)
+	case trailer, short:
+		return nil
 	}
 	return refuse("the hash given is %s, but that of the snapshot is %s", confirm, short)
 }
