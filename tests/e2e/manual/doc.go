@@ -27,6 +27,19 @@
 //
 //	UPKEEP_REWRITE=1 go test ./tests/e2e/manual -run TestPages/members
 //
+// # Procedures
+//
+// The pages with procedures run a second time, as the package installs a member: with a config file, a separate WAL
+// directory, and the unit's rules for restarts. testdata/installed.sh translates their commands as
+// docs/troubleshooting.md tells the reader to.
+//
+// In both runs, a witness keeps a list of acknowledged keys and a watcher. Comments instruct it to use a machine, or
+// without a name, the reader's member:
+//
+//	<!-- witness: write m1 -->   writes keys that must survive
+//	<!-- witness: risk m2 -->    writes keys that the procedure is going to lose
+//	<!-- witness: check m3 -->   fails if the keys or the watcher have suffered more than the section warns of
+//
 // # Other blocks
 //
 // Blocks that are marked as sh cannot run in a test, for example because they install a package or wait for input. TestPaths checks the

@@ -23,16 +23,25 @@ import (
 //go:embed testdata/shell.sh
 var prelude string
 
+//go:embed testdata/installed.sh
+var installed string
+
 // network contains the machines of one page.
 type network struct {
 	t        *testing.T
 	dir      string
 	bridge   *netns.Namespace // also the namespace of the reader's machine
 	machines map[string]*machine
+	scripts  []string // each shell begins with these
+	// witnesses has the witness of the reader's member under true, and that of the other machines under false.
+	witnesses map[bool]*witness
 }
 
-func newNetwork(t *testing.T) *network {
-	return &network{t: t, dir: t.TempDir(), bridge: netns.Bridge(t, "10.0.0.254/24"), machines: map[string]*machine{}}
+func newNetwork(t *testing.T, scripts ...string) *network {
+	return &network{
+		t: t, dir: t.TempDir(), bridge: netns.Bridge(t, "10.0.0.254/24"), scripts: scripts,
+		machines: map[string]*machine{}, witnesses: map[bool]*witness{},
+	}
 }
 
 // machine returns the machine with a name such as m1, or the reader's machine for "". It creates the machine at the first call.
@@ -48,7 +57,7 @@ func (n *network) machine(name string) *machine {
 		n.t.Cleanup(space.Close)
 		must(n.t, space.IP("address add "+address+"/24 dev eth0"))
 	}
-	n.machines[name] = startMachine(n.t, space, filepath.Join(n.dir, cmp.Or(name, "reader")))
+	n.machines[name] = startMachine(n.t, space, filepath.Join(n.dir, cmp.Or(name, "reader")), n.scripts)
 	return n.machines[name]
 }
 
@@ -61,7 +70,7 @@ type machine struct {
 	lines  *bufio.Reader
 }
 
-func startMachine(t *testing.T, space *netns.Namespace, dir string) *machine {
+func startMachine(t *testing.T, space *netns.Namespace, dir string, scripts []string) *machine {
 	proc.Build(t, "upkeepctl")
 	programs := filepath.Dir(proc.Build(t, "upkeep"))
 	must(t, os.MkdirAll(filepath.Join(dir, "etc"), 0o700))
@@ -93,8 +102,10 @@ func startMachine(t *testing.T, space *netns.Namespace, dir string) *machine {
 			t.Logf("the log of the server on %s ends with\n%s", filepath.Base(dir), log[max(0, len(log)-3000):])
 		}
 	})
-	if printed, ok := m.execute(prelude); !ok {
-		t.Fatalf("testdata/shell.sh failed:\n%s", printed)
+	for _, script := range scripts {
+		if printed, ok := m.execute(script); !ok {
+			t.Fatalf("a script in testdata failed:\n%s", printed)
+		}
 	}
 	return m
 }

@@ -49,12 +49,14 @@ func readPages(t *testing.T) []page {
 type step struct {
 	machines []string // "" is the reader's machine
 	command  string
+	witness  bool // command is an instruction for the witness of the machine
 	// The output is in lines[from:to] of the page.
 	from, to int
 }
 
 var (
 	prompt       = regexp.MustCompile(`^((?:m\d,?)*)\$ (.*)$`)
+	witnessStep  = regexp.MustCompile(`^<!-- witness: (\w+) ?(m\d)? -->$`)
 	hiddenPrompt = regexp.MustCompile(`^ *<!-- ((?:m\d,?)*)\$ (.*) -->$`)
 )
 
@@ -67,19 +69,33 @@ func (p page) steps() []step {
 		if strings.HasPrefix(line, "```") {
 			inBlock = line == "```console"
 		} else if m := hiddenPrompt.FindStringSubmatch(line); m != nil {
-			steps = append(steps, step{strings.Split(m[1], ","), m[2], i + 1, i + 1})
+			steps = append(steps, step{strings.Split(m[1], ","), m[2], false, i + 1, i + 1})
+		} else if m := witnessStep.FindStringSubmatch(line); m != nil {
+			steps = append(steps, step{[]string{m[2]}, m[1], true, i + 1, i + 1})
 		} else if m := prompt.FindStringSubmatch(line); m != nil && inBlock {
 			command := m[2]
 			for isIncomplete(command) {
 				i++
 				command += "\n" + p.lines[i]
 			}
-			steps = append(steps, step{strings.Split(m[1], ","), command, i + 1, i + 1})
+			steps = append(steps, step{strings.Split(m[1], ","), command, false, i + 1, i + 1})
 		} else if inBlock {
 			steps[len(steps)-1].to = i + 1
 		}
 	}
 	return steps
+}
+
+// sectionOf returns the text of the section that contains a step, as one line.
+func (p page) sectionOf(s step) string {
+	from, to := s.from-1, s.from
+	for from > 0 && !strings.HasPrefix(p.lines[from], "## ") {
+		from--
+	}
+	for to < len(p.lines) && !strings.HasPrefix(p.lines[to], "## ") {
+		to++
+	}
+	return strings.Join(strings.Fields(strings.Join(p.lines[from:to], " ")), " ")
 }
 
 // isIncomplete reports whether a command continues on the next line.

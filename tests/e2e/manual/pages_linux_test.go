@@ -19,6 +19,9 @@ const patience = 5 * time.Minute
 // which it refuses for some seconds after a member has started.
 var repeated = regexp.MustCompile(`^((bin/)?upkeepctl (endpoint|member|maintenance (status|history)|backup list|inspect|adopt|limit$)|curl (-sN|.*/version$))`)
 
+// withProcedures are the pages that also run as the package installs a member.
+var withProcedures = []string{"backups", "members", "troubleshooting"}
+
 // TestPages runs the commands of each page. With -short, it runs only those of the README.
 func TestPages(t *testing.T) {
 	for _, p := range readPages(t) {
@@ -29,8 +32,15 @@ func TestPages(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			requirePrograms(t, steps)
-			p.run(t, steps)
+			p.run(t, newNetwork(t, prelude), steps, os.Getenv("UPKEEP_REWRITE") != "")
 		})
+		if slices.Contains(withProcedures, p.name) {
+			t.Run(p.name+"-installed", func(t *testing.T) {
+				t.Parallel()
+				requirePrograms(t, steps)
+				p.run(t, newNetwork(t, prelude, installed), steps, false)
+			})
+		}
 	}
 }
 
@@ -48,12 +58,16 @@ func requirePrograms(t *testing.T, steps []step) {
 	}
 }
 
-func (p page) run(t *testing.T, steps []step) {
-	network := newNetwork(t)
-	rewrite := os.Getenv("UPKEEP_REWRITE") != ""
+func (p page) run(t *testing.T, network *network, steps []step, rewrite bool) {
 	var rewritten []string
 	copied := 0
 	for _, s := range steps {
+		if s.witness {
+			if err := network.witness(s.machines[0]).do(s.command, s.machines[0], p.sectionOf(s)); err != nil {
+				t.Fatalf("%s:%d: %v", p.path, s.from, err)
+			}
+			continue
+		}
 		shown := strings.Join(p.lines[s.from:s.to], "\n")
 		printed, ok := p.try(network, s, shown)
 		switch {

@@ -7,13 +7,28 @@ HOSTNAME=${HOME##*/}
 serve() {
 	halt_server
 	: >~/server.log
+	served=("$@")
 	# `upkeep local` reads commands from its input, which must stay open.
-	"$@" <>~/input >>~/server.log 2>&1 &
+	launch "$@" <>~/input >>~/server.log 2>&1 &
 	server=$!
 	case $HOSTNAME,$2 in
 	reader,local) await_log 'Ctrl-C stops all' ;;
 	reader,*) await_log 'ready to serve client requests' ;;
 	esac
+}
+
+# launch is the process of a server. installed.sh replaces it.
+launch() { exec "$@"; }
+
+# serve_again repeats the last start, as after a reboot.
+serve_again() { serve "${served[@]}"; }
+
+# exits_with waits until the server ends and stays stopped, and fails unless it has this exit code.
+exits_with() {
+	wait $server
+	local code=$?
+	server=
+	[ $code = "$1" ]
 }
 
 # await_log prints the log of the server as soon as it contains a text. It fails if the server ends.
@@ -40,7 +55,7 @@ systemctl() {
 	esac
 }
 
-# scp copies files from the reader's machine to a directory of another one, which is given as root@ADDRESS:DIRECTORY.
+# scp copies files to a directory of another machine, which is given as root@HOST:DIRECTORY.
 scp() {
 	local target=${!#}
 	local machine=${target%%:*}
