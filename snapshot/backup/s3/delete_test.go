@@ -47,7 +47,8 @@ func TestSweepAbortsOnlyOldUploadsOfBackups(t *testing.T) {
 	pages := map[string]string{
 		"": upload("prod/dump.tar", "foreign", 2020) + upload(ours, "new", 2030) +
 			"<IsTruncated>true</IsTruncated><NextKeyMarker>next</NextKeyMarker>",
-		"next": upload(ours, "old", 2020),
+		"next": upload(ours, "old", 2020) + "<Upload><Key>" + ours + "</Key><UploadId>undated</UploadId></Upload>" +
+			"<IsTruncated>true</IsTruncated>", // without a marker, there is no next page
 	}
 	var aborted []string
 	s := scriptedStore(t, func(w http.ResponseWriter, r *http.Request) {
@@ -62,6 +63,32 @@ func TestSweepAbortsOnlyOldUploadsOfBackups(t *testing.T) {
 	err := s.Sweep(t.Context(), time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC))
 	if err != nil || !slices.Equal(aborted, []string{"old"}) {
 		t.Errorf("aborted %q, with the error %v", aborted, err)
+	}
+}
+
+func TestSweepOnServersThatListNoUploads(t *testing.T) {
+	for _, answer := range []struct {
+		status         int
+		code           string
+		requests       int
+		fails, remains bool
+	}{
+		{http.StatusNotFound, "NoSuchUpload", 1, false, false}, // rclone
+		{http.StatusNotImplemented, "NotImplemented", 1, true, true},
+		{http.StatusMethodNotAllowed, "MethodNotAllowed", 1, true, true},
+		{http.StatusInternalServerError, "InternalError", tries, true, false},
+	} {
+		requests := 0
+		s := scriptedStore(t, func(w http.ResponseWriter, _ *http.Request) {
+			requests++
+			w.WriteHeader(answer.status)
+			fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", answer.code)
+		})
+		err := s.Sweep(t.Context(), time.Now())
+		remains := errors.As(err, new(*backup.RemainsError))
+		if (err != nil) != answer.fails || remains != answer.remains || requests != answer.requests {
+			t.Errorf("%s, after %d requests: %v", answer.code, requests, err)
+		}
 	}
 }
 
