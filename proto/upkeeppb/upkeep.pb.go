@@ -1969,7 +1969,9 @@ type ListBackupsResponse struct {
 	// Problems with the contents of the repository.
 	Problems []string `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The name of each backup's branch, by the ID of the backup. Each restored or forced cluster writes a branch.
-	Branches      map[string]string `protobuf:"bytes,4,rep,name=branches,proto3" json:"branches,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Branches map[string]string `protobuf:"bytes,4,rep,name=branches,proto3" json:"branches,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Notes on backups that are not corrupt, but cannot be described, because their manifests are archived.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2028,6 +2030,13 @@ func (x *ListBackupsResponse) GetProblems() []string {
 func (x *ListBackupsResponse) GetBranches() map[string]string {
 	if x != nil {
 		return x.Branches
+	}
+	return nil
+}
+
+func (x *ListBackupsResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2914,12 +2923,13 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x11CancelRunResponse\x12(\n" +
 	"\x03run\x18\x01 \x01(\v2\x16.upkeep.schedulepb.RunR\x03run\"6\n" +
 	"\x12ListBackupsRequest\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\"\x87\x02\n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\"\xa3\x02\n" +
 	"\x13ListBackupsResponse\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12+\n" +
 	"\abackups\x18\x02 \x03(\v2\x11.upkeep.v1.BackupR\abackups\x12\x1a\n" +
 	"\bproblems\x18\x03 \x03(\tR\bproblems\x12H\n" +
-	"\bbranches\x18\x04 \x03(\v2,.upkeep.v1.ListBackupsResponse.BranchesEntryR\bbranches\x1a;\n" +
+	"\bbranches\x18\x04 \x03(\v2,.upkeep.v1.ListBackupsResponse.BranchesEntryR\bbranches\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x1a;\n" +
 	"\rBranchesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"x\n" +

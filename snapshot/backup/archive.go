@@ -11,44 +11,44 @@ import (
 
 // ErrArchived is returned if a bucket has moved an object to cold storage, from which an operator must retrieve it.
 //
-// An archived backup is not damaged: it fails no verification, and the retention counts it like any other. If its
-// manifest is archived too, it is in Inventory.Unreadable, and its ID has to show where it belongs.
+// An archived backup is not damaged, and fails no verification. If its manifest is archived too, it is in
+// Inventory.Unreadable. Its parent and the result of its verification are then unknown, so the retention neither counts
+// nor removes it. A restore fails unless it can do without this backup; see isArchivedBefore.
 var ErrArchived = errors.New("the object is archived")
 
-// reportArchived adds one problem for all archived manifests, because there may be thousands.
-func (i *Inventory) reportArchived() {
-	switch ids := slices.Sorted(maps.Keys(i.archived)); len(ids) {
-	case 0:
-	case 1:
-		i.Problems = append(i.Problems, i.archived[ids[0]].Error())
-	default:
-		last := ids[len(ids)-1]
-		i.Problems = append(i.Problems, fmt.Sprintf("%d backups from %s to %s are archived, and a restore needs both "+
-			"objects of each one from a full backup up to its target: %v", len(ids), ids[0], last, i.archived[last]))
+// keptArchived is the reason for which a backup with an archived manifest stays.
+const keptArchived = "kept: its manifest is archived"
+
+// Warnings names each backup whose manifest is archived, and ends with the consequences. These backups are not in
+// Backups, and not in Problems.
+func (i *Inventory) Warnings() (warnings []string) {
+	if len(i.archived) == 0 {
+		return nil
 	}
+	for _, id := range slices.Sorted(maps.Keys(i.archived)) {
+		warnings = append(warnings, fmt.Sprintf("the manifest of backup %s is archived", id))
+	}
+	return append(warnings, "the retention neither counts nor removes a backup whose manifest it cannot read; "+
+		i.describeArchived())
+}
+
+// describeArchived returns one text for all archived manifests, because there may be thousands. There must be one.
+func (i *Inventory) describeArchived() string {
+	ids := slices.Sorted(maps.Keys(i.archived))
+	last := ids[len(ids)-1]
+	if len(ids) == 1 {
+		return i.archived[last].Error()
+	}
+	return fmt.Sprintf("%d backups from %s to %s are archived, and a restore needs both objects of each one from a "+
+		"full backup up to its target: %v", len(ids), ids[0], last, i.archived[last])
 }
 
 // isArchivedBefore reports whether m is archived, and precedes next in its branch by the clocks of both the members and
-// the bucket. The revisions do not show this if the cluster was idle.
+// the bucket. Otherwise it may be the newer one of two backups with the same revision, and blocks a restore. Without
+// this rule, one archived backup of an idle cluster would block every restore until the next write.
 func (i *Inventory) isArchivedBefore(m, next *Manifest) bool {
 	return m.ToRevision <= next.ToRevision && i.archived[m.ID] != nil && tagOf(m.ID) == tagOf(next.ID) &&
 		m.TakenAt.Before(next.TakenAt.Truncate(time.Second)) && !i.uploaded[m.ID].After(i.uploaded[next.ID])
-}
-
-// archivedRoots returns the last full backup before each archived incremental one, whose parent is unknown.
-func (i *Inventory) archivedRoots(t tree) map[*Manifest]*Manifest {
-	roots := make(map[*Manifest]*Manifest)
-	for _, b := range t {
-		var full *Manifest
-		for _, m := range b.backups {
-			if m.Kind == Full {
-				full = m
-			} else if i.archived[m.ID] != nil {
-				roots[m] = full
-			}
-		}
-	}
-	return roots
 }
 
 // archivedRivals returns the archived branches that have written since one of the tips began, so that an operator has

@@ -59,28 +59,90 @@ func (a *archive) with(archived ...*backup.Manifest) *backup.Repository {
 	return backup.NewRepository(a)
 }
 
-func TestArchiveDoesNotChangeTheRetention(t *testing.T) {
+// removed returns the IDs of the backups that the retention would remove.
+func removed(t *testing.T, r *backup.Repository, keep backup.Retention) (ids []string) {
+	t.Helper()
+	decisions, err := r.Prune(t.Context(), 0, keep, true)
+	must(t, err)
+	for _, d := range decisions {
+		if d.Remove {
+			ids = append(ids, d.Backup.ID)
+		}
+	}
+	return ids
+}
+
+// Whichever manifests are archived, and whichever full backup is bad, the retention removes no archived backup, and
+// none that it would keep if it could read them all.
+func TestArchiveOnlyAddsToWhatIsKept(t *testing.T) {
 	for _, idle := range []bool{false, true} {
-		a := newArchive(t, idle)
-		for _, keep := range []backup.Retention{
-			{Count: 1}, {Count: 2}, {Count: 2, Interval: time.Hour}, {Age: 30 * time.Hour}, {Bytes: 1},
-		} {
-			removed := func(archived int) (ids []string) {
-				decisions, err := a.with(a.backups[:archived]...).Prune(t.Context(), 0, keep, true)
-				must(t, err)
-				for _, d := range decisions {
-					if d.Remove {
-						ids = append(ids, d.Backup.ID)
+		for _, bad := range []int{-1, 3, 6} {
+			a := newArchive(t, idle)
+			if bad >= 0 {
+				must(t, a.with().Record(t.Context(), a.backups[bad], &backup.Verification{Error: "wrong hash"}))
+			}
+			for _, keep := range []backup.Retention{
+				{Count: 1}, {Count: 2}, {Count: 2, Interval: time.Hour}, {Age: 30 * time.Hour}, {Bytes: 1},
+			} {
+				surplus := removed(t, a.with(), keep)
+				for _, cold := range [][2]int{{0, 1}, {0, 4}, {0, 6}, {0, 9}, {1, 3}, {1, 9}, {3, 4}, {3, 6}, {6, 7}} {
+					for _, id := range removed(t, a.with(a.backups[cold[0]:cold[1]]...), keep) {
+						if slices.Contains(a.cold, id) || !slices.Contains(surplus, id) {
+							t.Errorf("idle %v, bad %d, %+v, %d archived: removes %s", idle, bad, keep, cold, id)
+						}
 					}
 				}
-				return ids
 			}
-			want := removed(0)
-			for n := range 7 { // the newest full backup stays readable
-				if got := removed(n); len(got) == 0 || !slices.Equal(got, want) {
-					t.Errorf("idle %v, %+v, %d archived: removes %v, want %v", idle, keep, n, got, want)
-				}
-			}
+		}
+	}
+}
+
+func TestRetentionContinuesBesideTheArchive(t *testing.T) {
+	a := newArchive(t, false)
+	ids := func(positions ...int) (ids []string) {
+		for _, n := range positions {
+			ids = append(ids, a.backups[n].ID)
+		}
+		return ids
+	}
+	check := func(when string, r *backup.Repository, want []string) {
+		t.Helper()
+		if got := removed(t, r, backup.Retention{Count: 1}); !slices.Equal(got, want) {
+			t.Errorf("%s: removes %v, want %v", when, got, want)
+		}
+	}
+	check("the first manifest is archived", a.with(a.backups[0]), ids(5, 4, 3))
+	r := a.with()
+	a.cold = []string{a.backups[0].Object.Name}
+	check("only data is archived", r, ids(2, 1, 0, 5, 4, 3))
+	must(t, a.with().Remove(t.Context(), a.backups[0]))
+	check("the bucket has expired the archived backup", a.with(), ids(2, 1, 5, 4, 3))
+}
+
+func TestArchivedManifestsAreWarnings(t *testing.T) {
+	a := newArchive(t, false)
+	inventory, err := a.with(a.backups[:2]...).List(t.Context())
+	must(t, err)
+	warnings := inventory.Warnings()
+	if len(inventory.Problems) > 0 || len(warnings) != 3 ||
+		!strings.Contains(warnings[0], a.backups[0].ID) || !strings.Contains(warnings[1], a.backups[1].ID) {
+		t.Errorf("problems %q, warnings %q", inventory.Problems, warnings)
+	}
+}
+
+// Without any readable manifest, all backups seem to form one branch, although they may belong to several clusters.
+func TestDropRemovesArchivedBackupsOnlyByTheirID(t *testing.T) {
+	a := newArchive(t, false)
+	for archived, want := range map[int]bool{8: true, 9: false} {
+		r := a.with(a.backups[:archived]...)
+		inventory, err := r.List(t.Context())
+		must(t, err)
+		branch := inventory.Branches()[a.backups[0].ID]
+		decisions, err := r.Drop(t.Context(), branch, backup.DropOptions{Force: true, DryRun: true})
+		must(t, err)
+		isWrong := func(d backup.Decision) bool { return d.Remove != want }
+		if len(decisions) != 9 || slices.ContainsFunc(decisions, isWrong) {
+			t.Errorf("%d archived: %+v", archived, decisions)
 		}
 	}
 }
@@ -137,22 +199,6 @@ func TestArchivedFullBackup(t *testing.T) {
 		t.Errorf("the next backup continues %s", m.Parent)
 	}
 	restored(t, r, backup.Target{})
-}
-
-func TestArchiveMayHaveTheLastGoodBackup(t *testing.T) {
-	a := newArchive(t, false)
-	must(t, a.with().Record(t.Context(), a.backups[6], &backup.Verification{Error: "wrong hash"}))
-	for _, cold := range [][]*backup.Manifest{a.backups, a.backups[:6], a.backups[1:]} {
-		for _, keep := range []backup.Retention{{Count: 1}, {Age: time.Hour}, {Bytes: 1}} {
-			decisions, err := a.with(cold...).Prune(t.Context(), 0, keep, true)
-			must(t, err)
-			for _, d := range decisions {
-				if d.Remove && d.Backup.ID == a.backups[3].ID {
-					t.Errorf("%d archived: it is removed, because %s", len(cold), d.Reason)
-				}
-			}
-		}
-	}
 }
 
 func TestArchivedBranch(t *testing.T) {

@@ -47,6 +47,10 @@ func (r *Repository) Drop(ctx context.Context, branch string, o DropOptions) ([]
 	}
 	var decisions []Decision
 	for _, m := range slices.Backward(b.backups) {
+		if inventory.archived[m.ID] != nil && !b.hasTag(m.ID) {
+			decisions = append(decisions, Decision{m, false, keptArchived + ", and its ID does not name this branch"})
+			continue
+		}
 		decisions = append(decisions, Decision{m, true, "it belongs to branch " + b.label()})
 	}
 	if o.DryRun {

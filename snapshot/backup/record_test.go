@@ -60,7 +60,13 @@ func oneBackup(t *testing.T) func() backup.Store {
 				return err
 			}))
 		}
-		return store
+		created := time.Now()
+		return &misreporting{store, func(objects []backup.ObjectInfo) []backup.ObjectInfo {
+			for n := range objects {
+				objects[n].Modified = created // files in memory have no time, and would never be swept
+			}
+			return objects
+		}}
 	}
 }
 

@@ -345,6 +345,18 @@ func durabilityMutations() []mutation {
 		mutated: "if false && ",
 		tests:   []suite{{"snapshot/backup", "TestMissingRepository"}, {"tests/virtual/backups", "TestUnmounted"}},
 	}, {
+		what:    "backups: the retention removes a backup whose manifest is archived",
+		pkg:     "snapshot/backup",
+		old:     "case f.archived:",
+		mutated: "case false:",
+		tests:   []suite{{"snapshot/backup", "TestArchiveOnlyAddsToWhatIsKept"}},
+	}, {
+		what:    "backups: a backup succeeds at a location that does not list it",
+		pkg:     "snapshot/backup",
+		old:     "if err == nil && !showsRepository(objects) {",
+		mutated: "if false {",
+		tests:   []suite{{"snapshot/backup", "TestLocationThatHidesItsBackups"}},
+	}, {
 		what:    "models: entries are dropped from memory before the database on disk contains them",
 		pkg:     "raftnode",
 		old:     "c.limitByHold(min(c.cfg.StateMachine.Durable(), c.applied.Load()))",
