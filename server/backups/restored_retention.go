@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
@@ -22,6 +23,6 @@ func dropRetention(p *schedulepb.Policy, logger *zap.Logger) {
 // RetentionWarning says that a restored copy drops the given retention, and how to set it again.
 func RetentionWarning(dropped time.Duration) string {
 	return "this cluster was restored, and inherits the quota of the original's policy, but not the retention; " +
-		"it uses --auto-compaction-retention until you run `upkeepctl maintenance policy set --retention " +
-		room.TimeText(dropped) + "`"
+		"it uses --auto-compaction-retention until you run " +
+		cmdline.Ctl("maintenance policy set --retention", room.TimeText(dropped))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/internal/walname"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -184,8 +185,8 @@ func (e *RemovedError) Error() string {
 
 // Salvage returns the advice for a directory from which no member can start, although its database is intact.
 func (d Dir) Salvage() string {
-	return fmt.Sprintf("If nothing else is left of the cluster, make a new one from this data with `upkeepctl snapshot restore %s --skip-hash-check "+
-		"--data-dir NEW`", d.DB)
+	return "If nothing else is left of the cluster, make a new one from this data with " +
+		cmdline.Ctl("snapshot restore", d.DB, "--skip-hash-check", "--data-dir", "NEW")
 }
 
 // Removed returns the error for the directory of a member that was removed from its cluster.

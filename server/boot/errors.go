@@ -13,8 +13,8 @@ func (e *DamagedError) Unwrap() error { return e.Reason }
 
 // remedyDatabase is the advice for a damaged database.
 const remedyDatabase = "if other members are well, start this one as before with --rebuild-from-peers, and it takes the " +
-	"database of one of them; else restore a snapshot into a new directory, with `upkeepctl restore --from` or `upkeepctl " +
-	"snapshot restore`"
+	"database of one of them; else restore a snapshot into a new directory, with " +
+	"`upkeepctl restore --from REPOSITORY` or `upkeepctl snapshot restore`"
 
 // ErrLeft means that the member stops because an operator has taken it out of the cluster.
 var ErrLeft = errors.New("this member has left its cluster")

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/digest"
@@ -80,7 +81,7 @@ func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Membe
 		m := members[id]
 		if !d.Damage {
 			c.warnings = append(c.warnings, fmt.Sprintf("%s differs from the majority in its %s, and may always have: "+
-				"to make it equal, run `upkeepctl maintenance rebuild %s`", m, d.Part, m.Name))
+				"to make it equal, run %s", m, d.Part, cmdline.Ctl("maintenance rebuild", cmdline.Member(m.Name, id))))
 			continue
 		}
 		if c.parts[id] = append(c.parts[id], d.Part); !slices.Contains(c.Differing, m) {

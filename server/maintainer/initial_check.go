@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
@@ -75,6 +74,6 @@ func linked(a, b integrity.Answer, answers []integrity.Answer) bool {
 
 // remedyDiffering returns the advice for a member whose history differs from that of the others.
 func remedyDiffering(id uint64) string {
-	return fmt.Sprintf("start it without the feature gate InitialCorruptCheck and run `upkeepctl maintenance rebuild %s`, or "+
-		"remove it from the cluster, move its data directory away and add it again", identity.Hex(id))
+	return fmt.Sprintf("start it without the feature gate InitialCorruptCheck and run `upkeepctl maintenance rebuild %x`, or "+
+		"remove it from the cluster, move its data directory away and add it again", id)
 }

@@ -10,12 +10,15 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 const (
@@ -71,6 +74,7 @@ func (m *Maintainer) listDifferences(ctx context.Context, all []*schedulepb.Figu
 	seen := map[uint64]bool{}
 	for _, one := range slices.Concat(lists...) {
 		var with, without []string
+		var lister member.Member // the first one that lists it
 		isSame := func(other *pb.Member) bool { return other.ID == one.ID && other.IsLearner == one.IsLearner }
 		role := "voter"
 		if one.IsLearner {
@@ -78,16 +82,21 @@ func (m *Maintainer) listDifferences(ctx context.Context, all []*schedulepb.Figu
 		}
 		for i, list := range lists {
 			if slices.ContainsFunc(list, isSame) {
+				if with == nil {
+					lister, _ = m.member.State.Cluster.Member(all[i].Member)
+				}
 				with = append(with, maintenance.NameOf(all[i]))
 			} else if len(list) > 0 {
 				without = append(without, maintenance.NameOf(all[i]))
 			}
 		}
 		if len(without) > 0 && !seen[one.ID] {
+			endpoints := "--endpoints=" + strings.Join(lister.ClientURLs, ",")
 			found = append(found, fmt.Sprintf("the member lists differ: the %s %x at %s is listed by %s, but not by "+
-				"%s; unless one of them lags, run `upkeepctl member remove %x` with the endpoint of %s, before you "+
+				"%s; unless one of them lags, run %s, which goes to %s, before you "+
 				"change or replace any other member", role, one.ID, strings.Join(one.PeerURLs, ","),
-				strings.Join(with, " and "), strings.Join(without, " and "), one.ID, with[0]))
+				strings.Join(with, " and "), strings.Join(without, " and "),
+				cmdline.Ctl("member remove", identity.Hex(one.ID), endpoints), with[0]))
 		}
 		seen[one.ID] = true
 	}

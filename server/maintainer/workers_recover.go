@@ -1,7 +1,6 @@
 package maintainer
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -9,9 +8,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
@@ -65,7 +64,7 @@ func (w *workers) mustBeEqual(ctx context.Context, task uint64) error {
 	if !v.Tie {
 		var commands []string
 		for _, m := range v.Differing {
-			commands = append(commands, fmt.Sprintf("`upkeepctl maintenance rebuild %s --disarm`", cmp.Or(m.Name, identity.Hex(m.ID))))
+			commands = append(commands, cmdline.Ctl("maintenance rebuild", cmdline.Member(m.Name, m.ID), "--disarm"))
 		}
 		what = "CORRUPT stays raised, because members differ from the majority; rebuild them with " + strings.Join(commands, ", ")
 	}

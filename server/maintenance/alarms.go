@@ -1,11 +1,11 @@
 package maintenance
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
@@ -73,9 +73,6 @@ func bearer(id uint64, members []*schedulepb.Figures) string {
 	return fmt.Sprintf("%x (not in the cluster)", id)
 }
 
-// argument returns the command-line argument that identifies a member.
-func argument(f *schedulepb.Figures) string { return cmp.Or(f.Name, fmt.Sprintf("%x", f.Member)) }
-
 // commandRecover is the command that makes the cluster accept writes again.
 const commandRecover = "`upkeepctl maintenance run recover`"
 
@@ -88,7 +85,7 @@ func corruptWayOut(in PlanInput, corrupt []*schedulepb.Figures) string {
 	var names, commands []string
 	for _, f := range corrupt {
 		names = append(names, NameOf(f))
-		commands = append(commands, fmt.Sprintf("`upkeepctl maintenance rebuild %s --disarm`", argument(f)))
+		commands = append(commands, cmdline.Ctl("maintenance rebuild", cmdline.Member(f.Name, f.Member), "--disarm"))
 	}
 	has := "has"
 	if len(names) > 1 {

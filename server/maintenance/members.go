@@ -66,7 +66,7 @@ type MembersPlanner struct{}
 func (MembersPlanner) Plan(in PlanInput) []Proposal {
 	if in.Run != nil {
 		return []Proposal{{Kind: schedulepb.Kind_MEMBERS, Fail: "members are not changed on demand, but as the policy says: change it with " +
-			"`upkeepctl maintenance policy set --voters`, or change the members with `upkeepctl member`"}}
+			"`upkeepctl maintenance policy set --voters N`, or change the members with `upkeepctl member`"}}
 	}
 	policy, leader := in.Policy.GetMembers(), leaderOf(in.Members)
 	if policy.GetVoters() <= 0 || leader == nil || in.PlainLog {

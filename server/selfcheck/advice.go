@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
@@ -67,7 +68,7 @@ func (c *Checker) keepOld() string {
 	}
 	var commands []string
 	for _, id := range forced {
-		commands = append(commands, "`upkeepctl member remove "+identity.Hex(id)+"`")
+		commands = append(commands, cmdline.Ctl("member remove", identity.Hex(id)))
 	}
 	return fmt.Sprintf("%s, wait until this member continues, and run %s. If most of the old voters are lost, do not "+
 		"wait, but %s", stop, strings.Join(commands, " and "), forceThis)

@@ -2,12 +2,11 @@ package upkeep
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -16,7 +15,7 @@ import (
 func endedProtections(before, after *schedulepb.Policy, isReset bool) (warnings []string) {
 	warn := func(what string, undo policyFlags) {
 		warnings = append(warnings, fmt.Sprintf(
-			"Warning: %s. To undo this, run `upkeepctl maintenance policy set %s`.", what, strings.Join(undo, " ")))
+			"Warning: %s. To undo this, run %s.", what, cmdline.Ctl("maintenance policy set", undo...)))
 	}
 	switch old, now := before.GetBackup(), after.GetBackup(); {
 	case !old.GetEnabled():
@@ -46,13 +45,13 @@ func endedProtections(before, after *schedulepb.Policy, isReset bool) (warnings 
 	return warnings
 }
 
-// policyFlags are the arguments of `upkeepctl maintenance policy set`, quoted for a shell.
+// policyFlags are the arguments of `upkeepctl maintenance policy set`.
 type policyFlags []string
 
 // revert adds a flag with the old value of a setting, if the setting has changed.
 func (f *policyFlags) revert(name string, old, now any) {
 	if old != now {
-		*f = append(*f, "--"+name+"="+shellword.Quote(fmt.Sprint(old)))
+		*f = append(*f, "--"+name+"="+fmt.Sprint(old))
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 )
 
 // Outlook says what a cluster can expect from a restore, as far as a listing of its repository shows that.
@@ -92,8 +92,7 @@ func (t tree) surplus(own *listedBranch, now time.Time) (names string, until tim
 func (o Outlook) DropAdvice(location string) string {
 	var commands []string
 	for name := range strings.FieldsSeq(o.Surplus) {
-		commands = append(commands,
-			fmt.Sprintf("`upkeepctl backup drop --repository %s %s`", shellword.Quote(location), name))
+		commands = append(commands, cmdline.Ctl("backup drop --repository", location, name))
 	}
 	if commands == nil {
 		return ""
@@ -115,9 +114,10 @@ func (l *line) rivalry() string {
 		}
 	}
 	return fmt.Sprintf("a restore from %s %s: this cluster writes branch %s, but there is also %s. Stop the cluster "+
-		"that does not belong there, or give it another repository. Then run `upkeepctl backup drop --repository %s` "+
+		"that does not belong there, or give it another repository. Then run %s "+
 		"with its branch, and `upkeepctl backup run`",
-		l.place, effect, l.branch.label(), strings.Join(others, " and "), shellword.Quote(l.place))
+		l.place, effect, l.branch.label(), strings.Join(others, " and "),
+		cmdline.Ctl("backup drop --repository", l.place))
 }
 
 // measure sets the fields that say how far back the line reaches.

@@ -34,10 +34,11 @@ func newAlarm(a *app) *cobra.Command {
 const seeStatus = "`upkeepctl maintenance status` shows the cause and the remedy."
 
 // pointToStatus tells the user of a full database where to find the remedy. The line precedes the error, which stays
-// etcd's. There is none under the name etcdctl, or if the server runs etcd.
+// etcd's. There is none under the name etcdctl, if the server runs etcd, or for a mirror, which writes to another
+// cluster than that of the flags.
 func (a *app) pointToStatus(cmd *cobra.Command) {
 	endpoints, err := a.endpoints(cmd)
-	if err != nil || a.standsInFor != "" {
+	if err != nil || a.standsInFor != "" || cmd.Name() == "make-mirror" {
 		return
 	}
 	a.quiet = true

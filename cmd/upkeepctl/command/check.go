@@ -156,7 +156,7 @@ func (c fileCheck) file(ctx context.Context, path string) error {
 	case len(freeList) > 0:
 		fmt.Fprintln(c.out, strings.Join(freeList, "\n"))
 		return errors.New(path + ": the data is sound, but the list of free pages is damaged; " +
-			"upkeep, a restore and `upkeepctl defrag --data-dir` do not use this list, but etcd does and may overwrite data")
+			"upkeep, a restore and `upkeepctl defrag --data-dir DIR` do not use this list, but etcd does and may overwrite data")
 	}
 	fmt.Fprintf(c.out, "%s is sound\n", path)
 	return nil

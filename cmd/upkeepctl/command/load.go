@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -184,11 +185,23 @@ func (f *loadFlags) run(a *app, remedy string, check func(*clientv3.Client, work
 				return err
 			}
 			if len(resp.Kvs) > 0 {
-				return fail(exitBadInput, fmt.Errorf("prefix %[1]q has keys. Delete with "+remedy+" first", f.prefix))
+				return fail(exitBadInput, fmt.Errorf("prefix %q has keys. Delete with %s first",
+					f.prefix, f.deletion(a, remedy)))
 			}
 			return check(client, load)
 		})
 	}
+}
+
+// deletion returns the command that deletes the prefix. It has the form of etcdctl's message, if that can be pasted.
+func (f *loadFlags) deletion(a *app, etcdFormat string) string {
+	switch {
+	case strings.HasPrefix(f.prefix, "-"):
+		return cmdline.Ctl("del --prefix --", f.prefix)
+	case len(a.connection) > 0 || cmdline.Word(f.prefix) != f.prefix:
+		return cmdline.Ctl("del --prefix", f.prefix)
+	}
+	return fmt.Sprintf(etcdFormat, f.prefix)
 }
 
 // cleanUp deletes the keys that the check has written. With --auto-compact and --auto-defrag, it also compacts the

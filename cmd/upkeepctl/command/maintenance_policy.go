@@ -129,7 +129,7 @@ to the members that were started with --join or, if there are none, to all.`,
 		given := false
 		cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) { given = given || flag.Changed })
 		if !given {
-			return badArgs("nothing to change; set at least one flag, see upkeepctl maintenance policy set --help")
+			return badArgs("nothing to change; set at least one flag, see `upkeepctl maintenance policy set --help`")
 		}
 		if err := f.check(cmd); err != nil {
 			return err

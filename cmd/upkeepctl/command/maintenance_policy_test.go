@@ -205,12 +205,12 @@ func TestEndedProtections(t *testing.T) {
 			{policySet + "--check-interval 0", []string{"checks have stopped"}},
 		} {
 			warnings := prints(t, c, test.line, test.says...)
-			paste(t, c, strings.ReplaceAll(warnings, "'", "")) // paste has no shell to remove the quotes
+			paste(t, c, warnings)
 			if got := prints(t, c, "maintenance policy get"); got != want {
 				t.Errorf("after undoing %q, the policy is\n%s\nwant\n%s", test.line, got, want)
 			}
 		}
-		prints(t, c, "maintenance pause", "Backups", "`upkeepctl maintenance resume`")
+		prints(t, c, "maintenance pause", "Backups", "`upkeepctl maintenance resume --endpoints=")
 	})
 }
 

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"context"
 	"net"
 	"os"
 	"os/signal"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -19,6 +21,8 @@ type network struct {
 	host  *memnet.Host
 	port  int    // of the last listener
 	input string // the standard input of each command
+	// local, if set, has a member that answers at the default endpoint.
+	local *cluster.Cluster
 }
 
 // inVirtualTime runs a test with a new network.
@@ -42,11 +46,18 @@ func (n *network) listen() net.Listener {
 	return l
 }
 
+func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.local != nil && address == "127.0.0.1:2379" {
+		return n.local.Network().Host(cluster.ClientHost).Dial(ctx, n.local.Member(0).Host+":2379")
+	}
+	return n.host.Dial(ctx, address)
+}
+
 // run runs a command with the words of line and the given flags.
 func (n *network) run(line string, flags ...string) (code int, out, errOut string) {
 	var printed, errors bytes.Buffer
 	a := newApp(strings.NewReader(n.input), &printed, &errors)
-	a.dial = n.host.Dial
+	a.dial = n.dial
 	code = a.run(n.t.Context(), append(strings.Fields(line), flags...))
 	return code, printed.String(), errors.String()
 }

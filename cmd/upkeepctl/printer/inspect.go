@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/window"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/server/inspect"
 )
 
@@ -26,6 +27,8 @@ type Inspect struct {
 	width int
 	// framed is set once Frame has drawn to the terminal.
 	framed bool
+	// connection has the flags for the commands in hints. Keys and values stay as they are.
+	connection cmdline.Connection
 }
 
 // NewInspect returns a printer for a format: json, simple or table. The last two are the same.
@@ -38,6 +41,9 @@ func NewInspect(format string, out io.Writer) (*Inspect, error) {
 	}
 	return nil, notSupported(format)
 }
+
+// Repeat adds the flags of a connection to the commands in all later hints.
+func (p *Inspect) Repeat(c cmdline.Connection) { p.connection = c }
 
 // asJSON prints a message as one line if the format is JSON, and reports whether it is.
 func (p *Inspect) asJSON(message proto.Message) (bool, error) {

@@ -16,7 +16,7 @@ func (p *Inspect) Limits(r *upkeeppb.LimitsResponse) error {
 		return err
 	}
 	if len(r.Limits) == 0 {
-		p.line("There are no limits. To set one, run `upkeepctl limit set`.")
+		fmt.Fprintln(p.out, p.connection.Complete("There are no limits. To set one, run `upkeepctl limit set`."))
 		return nil
 	}
 	columns := []column{

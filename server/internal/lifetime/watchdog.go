@@ -35,7 +35,8 @@ type Watchdog struct {
 
 // remedyLog is the advice for a log that contradicts the leader's log. Only an operator can decide which of the two is right.
 const remedyLog = "if the other members are healthy, remove this member from the cluster, move its data directory away and add it " +
-	"again; otherwise restore a snapshot into a new directory, with `upkeepctl restore --from` or `upkeepctl snapshot restore`"
+	"again; otherwise restore a snapshot into a new directory, with " +
+	"`upkeepctl restore --from REPOSITORY` or `upkeepctl snapshot restore`"
 
 // WatchNode stops the server when its raft node has stopped, either because of an error or because the member was removed from the
 // cluster.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -17,17 +18,17 @@ type Change struct {
 
 // Command returns the command that makes the change, in backquotes.
 func (c Change) Command() string {
-	text := "`upkeepctl maintenance policy set"
+	var flags []string
 	if c.Quota > 0 {
-		text += " --quota " + QuotaText(c.Quota)
+		flags = append(flags, "--quota", QuotaText(c.Quota))
 	}
 	if c.Retention > 0 {
-		text += " --retention " + TimeText(c.Retention)
+		flags = append(flags, "--retention", TimeText(c.Retention))
 	}
 	if c.Recover {
-		text += " --auto-recover-nospace"
+		flags = append(flags, "--auto-recover-nospace")
 	}
-	return text + "`"
+	return cmdline.Ctl("maintenance policy set", flags...)
 }
 
 // Flags returns etcd's flags for the quota and the retention of the change.

@@ -143,7 +143,7 @@ func (p *Pods) askOnceMore() {
 func (p *Pods) WarnOfPasswords(required bool) {
 	if p.Set != nil && required {
 		p.Logger.Warn("clients still need passwords, although this pod has no --users-file. Set auth.rbac.create in the chart, or turn " +
-			"authentication off with: upkeepctl --user root auth disable")
+			"authentication off with `upkeepctl --user root auth disable`")
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
@@ -86,9 +86,9 @@ func (s *store) withRetrieval(name string, err error) error {
 		return err
 	}
 	command := fmt.Sprintf("aws s3api restore-object --bucket %s --key %s --restore-request Days=7",
-		s.options.Bucket, shellword.Quote(s.options.Prefix+name))
+		cmdline.Word(s.options.Bucket), cmdline.Word(s.options.Prefix+name))
 	if s.options.Endpoint != amazon {
-		command += " --endpoint-url " + s.client().EndpointURL().String()
+		command += " --endpoint-url " + cmdline.Word(s.client().EndpointURL().String())
 	}
 	return fmt.Errorf("%w; retrieve it with `%s` (with Intelligent-Tiering, '{}' instead of Days=7), which can take "+
 		"hours, and try again", err, command)

@@ -30,10 +30,12 @@ func TestMaintenance(t *testing.T) {
 			args = args[1:] // --command-timeout would also limit how long --follow may run
 		}
 		p := proc.Spawn(t, exec.Command(upkeepctl, args...))
-		if code := p.WaitExit(); code != 0 {
-			return fmt.Sprintf("%s\nexit status %d", maskMaintenance(p.Output()), code)
+		code := p.WaitExit()
+		out := maskMaintenance(strings.ReplaceAll(p.Output(), c.Members[0].ClientURL, "<url>"))
+		if code != 0 {
+			return fmt.Sprintf("%s\nexit status %d", out, code)
 		}
-		return maskMaintenance(p.Output())
+		return out
 	})
 }
 

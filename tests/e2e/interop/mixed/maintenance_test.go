@@ -204,7 +204,8 @@ func TestUnusableClientURL(t *testing.T) {
 		said = maintenance(leader, "status")
 		return strings.Contains(said, "not now: m1 cannot be maintained through its client URL (http://")
 	})
-	if !strings.Contains(said, "`upkeepctl defrag --cluster` does it with your credentials") || len(tasks(t, leader)) != 0 {
+	remedy := "`upkeepctl defrag --cluster --endpoints=" + leader.ClientURL + "` does it with your credentials"
+	if !strings.Contains(said, remedy) || len(tasks(t, leader)) != 0 {
 		t.Errorf("unexpected status: %s", said)
 	}
 }

@@ -97,7 +97,7 @@ func membersOf(t *testing.T, client *clientv3.Client) (members []*pb.Member) {
 	return members
 }
 
-var listAdvice = regexp.MustCompile("member remove ([0-9a-f]+)` with the endpoint of (\\w+)")
+var listAdvice = regexp.MustCompile("member remove ([0-9a-f]+) --endpoints=http[^`]+`, which goes to (\\w+)")
 
 // cureLists follows the advice of the status until all members list the same ones. It returns the number of removals.
 func cureLists(t *testing.T, c *proc.Cluster) (removed int) {
