@@ -42,6 +42,9 @@
 // once, and a part of it has been lost since. That is corruption: Open returns a
 // *CorruptError with the file, the offset and what to do.
 //
+// A state transfer is one write, from its snapshot record to its hard state. If
+// the hard state is lost, the whole transfer is a torn tail; see collect.go.
+//
 // The checksum omits the type and the length of a record; header.go checks them.
 //
 // The records after the last mark may be readable without being on the disk, if

@@ -92,8 +92,7 @@ func reencodes(t *testing.T, walDir string, original []byte) {
 			if err := c.record(r); err != nil {
 				return err
 			}
-			last := &c.runs[len(c.runs)-1]
-			e.entry(last.ents[len(last.ents)-1])
+			e.entry(c.log.ents[len(c.log.ents)-1])
 			return nil
 		}
 		if r.Type == TypeState {
@@ -128,7 +127,7 @@ func TestPeerBootstrapBytes(t *testing.T) {
 	_, err := Read(vfs.OS{}, filepath.Join(stockDir, "member", "wal"), func(r Record) error { return c.record(r) })
 	must(t, err)
 	md = c.metadata
-	cc := decodeConfChange(t, c.runs[0].ents[0])
+	cc := decodeConfChange(t, c.log.ents[0])
 	members = append(members, BootstrapMember{ID: cc.GetNodeId(), Context: cc.GetContext()})
 
 	dataDir := filepath.Join(t.TempDir(), "ours")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,11 +22,13 @@ const walDir = "data/member/wal"
 // walOptions makes segments so small that each run uses many of them.
 var walOptions = wal.Options{SegmentBytes: 6 << 10}
 
-// logRecord is one appended record: an entry, a hard state or a snapshot record.
+// logRecord is one appended record: an entry, a hard state or a snapshot record. A state transfer counts as a single
+// record, because a crash must keep all of it or nothing. It has a snapshot record, a hard state, and any entries.
 type logRecord struct {
-	entry    *raftpb.Entry
-	state    *raftpb.HardState
-	snapshot *walpb.Snapshot
+	entry       *raftpb.Entry
+	state       *raftpb.HardState
+	snapshot    *walpb.Snapshot
+	transferred []*raftpb.Entry
 }
 
 // history is the model of a log: all records that were appended to it, and when they were acknowledged. A recovered log
@@ -62,42 +65,23 @@ func (h *history) describe(n int) string {
 	if s, ok := h.described[n]; ok {
 		return s
 	}
-	type run struct {
-		base uint64
-		ents []*raftpb.Entry
-	}
 	state, start := &raftpb.HardState{}, &walpb.Snapshot{}
-	runs := []run{{}}
-	var snapshots []*walpb.Snapshot
+	var base uint64 // the index before ents
+	var ents []*raftpb.Entry
 	for _, r := range h.records[:n] {
 		switch {
-		case r.state != nil:
+		case r.entry != nil:
+			ents = append(ents[:r.entry.GetIndex()-base-1], r.entry)
+		case r.snapshot == nil:
 			state = r.state
-		case r.snapshot != nil:
-			snapshots = append(snapshots, r.snapshot)
+		case r.state == nil:
+			start = r.snapshot
 		default:
-			last, index := &runs[len(runs)-1], r.entry.GetIndex()
-			if index > last.base+uint64(len(last.ents))+1 {
-				runs = append(runs, run{base: index - 1, ents: []*raftpb.Entry{r.entry}})
-				continue
-			}
-			last.ents = append(last.ents[:index-last.base-1:index-last.base-1], r.entry)
+			state, start = r.state, r.snapshot
+			base, ents = start.GetIndex(), slices.Clone(r.transferred)
 		}
 	}
-	for _, s := range snapshots {
-		if s.GetIndex() <= state.GetCommit() && s.GetIndex() >= start.GetIndex() {
-			start = s
-		}
-	}
-	var ents []*raftpb.Entry
-	for _, r := range runs {
-		if i := start.GetIndex(); r.base <= i && i <= r.base+uint64(len(r.ents)) {
-			ents = r.ents[i-r.base:]
-		} else if r.base <= i {
-			ents = nil
-		}
-	}
-	text := describe(state, start, ents)
+	text := describe(state, start, ents[start.GetIndex()-base:])
 	if h.described == nil {
 		h.described = map[int]string{}
 	}
@@ -193,14 +177,16 @@ func (w *walRun) ownBytes(size int) []byte {
 }
 
 func (w *walRun) append(hs *raftpb.HardState, ents []*raftpb.Entry, snap *walpb.Snapshot) {
-	if snap != nil {
-		w.records = append(w.records, logRecord{snapshot: snap})
-	}
-	for _, e := range ents {
-		w.records = append(w.records, logRecord{entry: e})
-	}
-	if hs != nil {
-		w.records = append(w.records, logRecord{state: hs})
+	switch {
+	case snap != nil:
+		w.records = append(w.records, logRecord{snapshot: snap, transferred: ents, state: hs})
+	default:
+		for _, e := range ents {
+			w.records = append(w.records, logRecord{entry: e})
+		}
+		if hs != nil {
+			w.records = append(w.records, logRecord{state: hs})
+		}
 	}
 	w.note(w.disk.Now()+1, w.acknowledged)
 	must(w.t, w.log.Append(hs, ents, snap))
@@ -257,20 +243,39 @@ func (w *walRun) step() {
 		}
 	case 5: // a state transfer from the leader replaces the log
 		if w.rng.IntN(2) == 0 {
-			w.last += 5 + uint64(w.rng.IntN(50))
-			w.commit, w.snap = w.last, w.last
-			w.append(w.state(), nil, &walpb.Snapshot{Index: new(w.snap), Term: new(w.term)})
+			snap, ents := w.transfer()
+			w.commit, w.snap = snap.GetIndex(), snap.GetIndex()
+			w.append(w.state(), ents, snap)
 			w.sync()
 			must(w.t, w.log.Release(w.snap))
 		}
 	case 6: // the process stops cleanly and starts again
 		if w.rng.IntN(3) == 0 {
-			must(w.t, w.log.Close())
-			w.acknowledged = len(w.records)
-			w.note(w.disk.Now(), w.acknowledged)
-			w.open()
+			w.restart()
 		}
+	case 7: // a crash loses the hard state of a transfer, and the member continues with its old log
+		term, last := w.term, w.last
+		snap, ents := w.transfer()
+		must(w.t, w.log.Append(nil, ents, snap))
+		w.term, w.last = term, last
+		w.restart()
 	}
+}
+
+// transfer returns the snapshot record of a new leader, and up to two entries after it. The snapshot is beyond the end
+// of the log, or contradicts an uncommitted entry.
+func (w *walRun) transfer() (*walpb.Snapshot, []*raftpb.Entry) {
+	w.term++
+	w.last = w.commit + 1 + w.rng.Uint64N(1<<w.rng.IntN(7))
+	snap := &walpb.Snapshot{Index: new(w.last), Term: new(w.term)}
+	return snap, w.entries(w.rng.IntN(3))
+}
+
+func (w *walRun) restart() {
+	must(w.t, w.log.Close())
+	w.acknowledged = len(w.records)
+	w.note(w.disk.Now(), w.acknowledged)
+	w.open()
 }
 
 // check recovers a log from the disk that a cut has left, and compares it with the model. It returns the number of

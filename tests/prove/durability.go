@@ -50,17 +50,11 @@ func durabilityMutations() []mutation {
 		mutated: "nonce == 1 && ok {",
 		tests:   []suite{{"raftnode/wal", "TestValueThatLooksLikeALog"}, {"tests/crash", "TestLog"}},
 	}, {
-		what:    "log: a torn tail is reported as damage",
+		what:    "log: a state transfer takes effect without its hard state",
 		pkg:     "raftnode/wal",
-		old:     "case hasZeroSector(d.seg, at, f.record):",
-		mutated: "case false:",
-		tests:   []suite{{"tests/crash", "TestLog"}, {"raftnode/wal", "TestLostSectors"}},
-	}, {
-		what:    "log: the remains of a replaced log hide the new one",
-		pkg:     "raftnode/wal",
-		old:     "index == c.start().GetIndex()+1:",
-		mutated: "index == 0:",
-		tests:   []suite{{"raftnode/wal", "TestRebase"}},
+		old:     "if c.isTransfer(s) {",
+		mutated: "if false {",
+		tests:   []suite{{"tests/crash", "TestLog"}},
 	}, {
 		what:    "log: raft gets its answer before the log is synced",
 		pkg:     "raftnode",
