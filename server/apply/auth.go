@@ -35,7 +35,7 @@ func (m *Machine) authorize(r *pb.InternalRaftRequest) error {
 	id := caller(r)
 	switch {
 	case r.Put != nil:
-		return m.authorizePut(id, r.Put)
+		return m.authorizePut(id, r.Put, r.Put.Lease)
 	case r.DeleteRange != nil:
 		return authorizeDelete(m.Auth, id, r.DeleteRange)
 	case r.Txn != nil:
@@ -48,12 +48,14 @@ func (m *Machine) authorize(r *pb.InternalRaftRequest) error {
 	return nil
 }
 
-func (m *Machine) authorizePut(id auth.Identity, r *pb.PutRequest) error {
+// authorizePut returns an error unless id has the permissions for r. leaseID is the lease of r, or 0 if it needs no
+// check.
+func (m *Machine) authorizePut(id auth.Identity, r *pb.PutRequest, leaseID int64) error {
 	if err := m.Auth.CheckWrite(id, r.Key, nil); err != nil {
 		return err
 	}
-	if r.Lease != 0 {
-		if err := m.authorizeLease(id, r.Lease); err != nil {
+	if leaseID != 0 {
+		if err := m.authorizeLease(id, leaseID); err != nil {
 			return err
 		}
 	}
@@ -100,7 +102,14 @@ func authorizeDelete(p Permissions, id auth.Identity, r *pb.DeleteRangeRequest) 
 // authorizeTxn returns an error unless id has the permissions for all comparisons and operations of a transaction. This
 // includes nested transactions, and the branch that is not executed.
 func (m *Machine) authorizeTxn(id auth.Identity, r *pb.TxnRequest) error {
-	return authorizeTxn(m.Auth, id, r, func(put *pb.PutRequest) error { return m.authorizePut(id, put) })
+	checked := map[int64]bool{} // a check visits all keys of a lease, so it is not repeated for each put
+	return authorizeTxn(m.Auth, id, r, func(put *pb.PutRequest) error {
+		if put.Lease == 0 || checked[put.Lease] {
+			return m.authorizePut(id, put, 0)
+		}
+		checked[put.Lease] = true
+		return m.authorizePut(id, put, put.Lease)
+	})
 }
 
 // AuthorizeReadTxn returns an error unless id may read the keys of all comparisons and ranges in r. r must not contain
