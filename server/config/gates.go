@@ -52,6 +52,11 @@ func gateSpecs() []gateSpec {
 	}
 }
 
+// laterGateSpecs returns the gates that etcd 3.8 adds. They are accepted, but the metric lists only those of 3.7.
+func laterGateSpecs() []gateSpec {
+	return []gateSpec{{name: "NonBlockingDefrag", reason: "defragmentations already run in the background"}}
+}
+
 // ParseFeatureGates parses a list like "Name=true,Other=false". It returns a warning for each gate that has no effect in this server.
 func ParseFeatureGates(text string) (FeatureGates, []Warning, error) {
 	var gates FeatureGates
@@ -72,7 +77,7 @@ func ParseFeatureGates(text string) (FeatureGates, []Warning, error) {
 		}
 		values[name] = on
 	}
-	specs := gateSpecs()
+	specs := append(gateSpecs(), laterGateSpecs()...)
 	for name := range values {
 		at := slices.IndexFunc(specs, func(s gateSpec) bool { return s.name == name })
 		switch {
