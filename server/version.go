@@ -1,5 +1,7 @@
 package server
 
+import "github.com/upkeep-kv/upkeep/internal/dataversion"
+
 // The versions that this program reports.
 const (
 	// Version is the version of Upkeep.
@@ -7,5 +9,5 @@ const (
 	// APIVersion is the etcd version whose API is served. Clients derive the available features from it.
 	APIVersion = "3.7.5"
 	// ClusterVersion is the newest cluster version, and the version of the storage schema.
-	ClusterVersion = "3.7.0"
+	ClusterVersion = dataversion.Newest
 )

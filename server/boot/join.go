@@ -63,6 +63,11 @@ func (b *Boot) joinCluster(ctx context.Context) ([]member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	if isNewer(resp.ClusterVersion, b.ClusterVersion) {
+		return nil, fmt.Errorf("cluster %s has version %s, and the newest that this program can join is %s: "+
+			"lower it with `etcdctl downgrade enable`, or use a newer version of Upkeep",
+			identity.Hex(resp.ClusterId), resp.ClusterVersion, b.ClusterVersion)
+	}
 	b.clusterID = resp.ClusterId
 	b.id = b.network().ownID(ctx, resp)
 	if b.id == 0 {
@@ -79,6 +84,12 @@ func (b *Boot) joinCluster(ctx context.Context) ([]member.Member, error) {
 		contacts = append(contacts, member.Member{ID: m.ID, PeerURLs: m.PeerURLs})
 	}
 	return contacts, b.dir.createLog(b.Disk.Files(), b.id, b.clusterID, nil)
+}
+
+// isNewer reports whether a cluster has reported a version after the supported one. A new cluster of etcd reports
+// "not_decided".
+func isNewer(reported, supported string) bool {
+	return member.OlderVersion(supported, member.MinorVersion(reported, 0))
 }
 
 // askCluster returns the membership of the cluster, from a member in --initial-cluster. It retries for joinTimeout.

@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/dataversion"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -34,6 +35,7 @@ func (b *Boot) Migrated(version string) (bool, error) {
 		return false, fmt.Errorf("there is no log in %s: %w", b.dir.WAL, fs.ErrNotExist)
 	}
 	b.offline = true
+	b.ClusterVersion = dataversion.Convertible
 	if err := b.CheckDirectory(); err != nil {
 		return false, err
 	}

@@ -21,3 +21,19 @@ func TestIsDowngraded(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionBesideEtcd(t *testing.T) {
+	for _, c := range []struct{ version, etcd, want string }{
+		{"", "3.5.0", "3.5.0"},
+		{"3.5.0", "3.5.0", "3.5.0"},
+		{"3.5.0", "3.7.0", "3.6.0"},
+		{"", "3.8.0", "3.7.0"},
+		{"3.5.0", "3.8.0", "3.6.0"},
+		{"3.7.0", "3.8.0", "3.7.0"},
+		{"3.7.0", "3.10.0", "3.7.0"},
+	} {
+		if got := besideEtcd(c.version, c.etcd, "3.7.0"); got != c.want {
+			t.Errorf("%q beside etcd %s becomes %s, want %s", c.version, c.etcd, got, c.want)
+		}
+	}
+}

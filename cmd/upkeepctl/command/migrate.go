@@ -25,7 +25,8 @@ func newMigrate(a *app) *cobra.Command {
 		Long: `Converts the data directory of a stopped member, so that the target version of
 etcd can start from it. It applies all entries that are known to be committed to
 the database, and replaces the WAL with a new one that starts after them. To
-convert a cluster, stop all members and convert the directory of each.`,
+convert a cluster, stop all members and convert the directory of each.
+A directory of version 3.8 must also be converted before Upkeep starts from it.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&options.DataDir, "data-dir", "", "data directory of the stopped member")

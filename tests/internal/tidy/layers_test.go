@@ -24,7 +24,7 @@ type layer struct {
 var layers = []layer{
 	{"helpers", nil, "proto/... internal/... backend/vfs raftnode/identity"},
 	{"log", []string{"helpers"}, "raftnode/..."},
-	{"database", []string{"helpers"}, "backend/... internal/ownrecords"},
+	{"database", []string{"helpers"}, "backend/... internal/ownrecords internal/dataversion"},
 	{"store", []string{"database"}, "mvcc/... quota/..."},
 	{"snapshots", []string{"store", "log"}, "snapshot/..."},
 
