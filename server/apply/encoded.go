@@ -15,8 +15,7 @@ type EncodedReader interface {
 // Encodable reports whether EncodedRange can serve req. This is the case if req asks for a range of keys in key order,
 // without filters.
 func Encodable(req *pb.RangeRequest) bool {
-	inOrder := req.SortTarget == pb.RangeRequest_KEY && req.SortOrder != pb.RangeRequest_DESCEND
-	return len(req.RangeEnd) > 0 && !req.CountOnly && inOrder && !hasFilters(req)
+	return len(req.RangeEnd) > 0 && !req.CountOnly && inKeyOrder(req) && !hasFilters(req)
 }
 
 // EncodedRange executes a range request without decoding the pairs. It is faster than Range, and needs half the memory.

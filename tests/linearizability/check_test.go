@@ -52,6 +52,7 @@ func good() *lin.History {
 		{Client: 1, Kind: lin.Renew, Lease: 7, TTL: 2, Rev: 6, Call: 26, Return: 27, CallTime: time.Second},
 		{Client: 0, Kind: lin.Revoke, Lease: 8, Rev: 8, Call: 34, Return: 35},
 		{Client: 0, Kind: lin.Compact, AtRev: 2, Rev: 8, Call: 36, Return: 37},
+		{Client: 2, Kind: lin.Compare, Key: "b", Expect: 3, Rev: 8, Call: 34, Return: 35},
 	}
 	for _, op := range ops {
 		if op.Outcome == "" {
@@ -84,7 +85,7 @@ func TestGoodHistory(t *testing.T) {
 	for _, v := range report.Violations {
 		t.Error(v)
 	}
-	if report.Ops != 15 || report.Unknown != 1 || report.Happened != 1 || report.Expired != 1 || report.Events != 10 {
+	if report.Ops != 16 || report.Unknown != 1 || report.Happened != 1 || report.Expired != 1 || report.Events != 10 {
 		t.Errorf("unexpected counts: %v", report)
 	}
 }
@@ -123,6 +124,11 @@ func TestBadHistories(t *testing.T) {
 		{"a later write has a smaller revision", "stale", func(h *lin.History) { h.Ops[4].Call, h.Ops[4].Return = 50, 51 }},
 		{"a swap succeeded although its condition was false", "wrong comparison", func(h *lin.History) { h.Ops[2].Expect = 9 }},
 		{"a swap failed although its condition was true", "wrong comparison", func(h *lin.History) { h.Ops[3].Expect = 3 }},
+		{"a comparison confirms a value that was replaced", "stale", func(h *lin.History) {
+			h.Ops[17].Rev, h.Ops[17].Succeeded = 7, true
+		}},
+		{"a comparison has a wrong result", "wrong comparison", func(h *lin.History) { h.Ops[17].Succeeded = true }},
+		{"porcupine alone finds a wrong comparison", "not linearizable", func(h *lin.History) { h.Ops[17].Expect = 8 }},
 		{"a delete missed a key", "stale read", func(h *lin.History) { h.Ops[4].Deleted, h.Ops[4].Rev = 0, 3 }},
 		{"a read at an old revision changed its result", "wrong read", func(h *lin.History) { h.Ops[7].KVs = nil }},
 		{"history is missing without a compaction", "history lost", func(h *lin.History) {

@@ -18,6 +18,7 @@ type Kind string
 const (
 	Put     Kind = "put"     // Writes[0]
 	Swap    Kind = "swap"    // if the mod revision of Key is Expect, puts all Writes; otherwise reads Key
+	Compare Kind = "compare" // whether the mod revision of Key is Expect; a transaction without operations
 	Delete  Kind = "delete"  // Key
 	Get     Kind = "get"     // Key, or all keys if Key is empty; linearizable
 	Serial  Kind = "serial"  // like Get, but serializable: the answer of a single member
@@ -79,7 +80,7 @@ type Op struct {
 	Compacted bool    `json:"compacted,omitempty"` // refused because the revision was compacted
 	Rev       int64   `json:"rev,omitempty"`       // revision in the header of the answer
 	Late      bool    `json:"late,omitempty"`      // Rev may be higher than the revision that the answer describes
-	Succeeded bool    `json:"succeeded,omitempty"` // of a swap
+	Succeeded bool    `json:"succeeded,omitempty"` // of a swap or a comparison
 	Deleted   int64   `json:"deleted,omitempty"`
 	KVs       []KV    `json:"kvs,omitempty"` // the pairs that were read
 }
@@ -94,7 +95,7 @@ func (o *Op) String() string {
 		s += fmt.Sprintf(" %s=%s", w.Key, unpadded(w.Value))
 	}
 	switch o.Kind {
-	case Swap:
+	case Swap, Compare:
 		s += fmt.Sprintf(" if mod is %d: %v", o.Expect, o.Succeeded)
 	case Past, Compact:
 		s += fmt.Sprintf(" at %d", o.AtRev)

@@ -13,7 +13,7 @@ type step struct {
 	key    string
 	kind   Kind
 	write  *Write // the write, if the operation puts the key
-	expect int64  // the mod revision that a swap requires
+	expect int64  // the mod revision that a swap or a comparison requires
 	op     *Op    // nil for an expired lease
 }
 
@@ -38,6 +38,9 @@ func stepKey(state, input, output any) (bool, any) {
 		return false, s
 	}
 	if in.kind == Swap && in.op.Key == in.key && (s.kv.Mod == in.expect) != out.changed {
+		return false, s
+	}
+	if in.kind == Compare && (s.kv.Mod == in.expect) != in.op.Succeeded {
 		return false, s
 	}
 	if out.read && out.kv != s.kv {
@@ -99,10 +102,12 @@ func describeStep(in step, out answer) string {
 	if in.op == nil && in.kind == Delete {
 		s = "expired lease of " + in.key
 	}
-	if in.kind == Swap {
+	if in.kind == Swap || in.kind == Compare {
 		s += fmt.Sprintf(" if mod is %d", in.expect)
 	}
 	switch {
+	case in.kind == Compare:
+		s += fmt.Sprint(" -> ", in.op.Succeeded)
 	case out.changed && in.write != nil:
 		s += " := " + in.write.Value
 	case out.read && out.kv.Mod == 0:
@@ -147,6 +152,9 @@ func (c *checker) keyOperations() []porcupine.Operation {
 			for _, key := range c.keysOf(op) {
 				add(op.Client, op.Call, op.Return, step{key: key, kind: Get, op: op}, readAnswer(op, key))
 			}
+		case Compare:
+			in := step{key: op.Key, kind: Compare, expect: op.Expect, op: op}
+			add(op.Client, op.Call, op.Return, in, answer{rev: op.Rev})
 		case Delete:
 			add(op.Client, op.Call, op.Return, step{key: op.Key, kind: Delete, op: op}, answer{rev: op.Rev, changed: op.Deleted > 0})
 		case Put:

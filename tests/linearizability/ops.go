@@ -45,9 +45,9 @@ func (c *checker) checkAnswer(op *Op) {
 	switch op.Kind {
 	case Put:
 		c.claim(op)
-	case Swap:
+	case Swap, Compare:
 		before := op.Rev
-		if op.Succeeded {
+		if op.changed() {
 			c.claim(op)
 			before--
 		}
@@ -55,7 +55,7 @@ func (c *checker) checkAnswer(op *Op) {
 		if (state.Mod == op.Expect) != op.Succeeded {
 			c.violate("wrong comparison", "the mod revision of %s was %d: %v", op.Key, state.Mod, op)
 		}
-		if !op.Succeeded {
+		if op.Kind == Swap && !op.Succeeded {
 			c.checkRead(op, op.Rev)
 		}
 	case Delete:

@@ -2,7 +2,7 @@ package main
 
 // knownMutations bring back bugs that users have met. Those of etcd are from the list in tests/robustness/README.md of
 // etcd 3.7, with the numbers of their issues. Each mutation has the effect of its bug, although our code is different.
-// Our own bugs have the commit that repairs them.
+// A bug that is not in this list has a release that shows it. Our own bugs have the commit that repairs them.
 //
 // No single change has the effect of etcd 17780, where the revision decreases after a crash during a compaction. A
 // start finds the newest revision both in its tombstone and in the record of the compaction.
@@ -14,6 +14,13 @@ func knownMutations() []mutation {
 		old:     "r.requested[served].first <= id && id <= r.id",
 		mutated: "id <= r.id",
 		tests:   []suite{{"raftnode", "TestLateAnswer"}},
+	}, {
+		known:   "etcd 3.7.5",
+		what:    "stale read: a transaction that only compares does not ask the leader",
+		pkg:     "server/rpc",
+		old:     "return len(r.Compare) == 0",
+		mutated: "return true",
+		tests:   []suite{{"tests/simulation", "TestSimulation"}},
 	}, {
 		known:   "etcd 14370",
 		what:    "log: a single member acknowledges a write that is not on its disk",

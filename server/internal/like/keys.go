@@ -24,13 +24,20 @@ func omitLeases(kvs []*mvccpb.KeyValue) {
 	}
 }
 
-func omitLeasesInTxn(req *pb.TxnRequest, response *pb.TxnResponse) {
+func omitLeasesOf(req *pb.RangeRequest, response *pb.RangeResponse) {
+	if fromIndex(req) {
+		omitLeases(response.GetKvs())
+	}
+}
+
+// eachRange calls fn for each range that a transaction has executed, including those in nested transactions.
+func eachRange(req *pb.TxnRequest, response *pb.TxnResponse, fn func(*pb.RangeRequest, *pb.RangeResponse)) {
 	ops := executed(req, response)
 	for i, result := range response.GetResponses() {
-		if fromIndex(ops[i].GetRequestRange()) {
-			omitLeases(result.GetResponseRange().GetKvs())
+		if r := ops[i].GetRequestRange(); r != nil {
+			fn(r, result.GetResponseRange())
 		}
-		omitLeasesInTxn(ops[i].GetRequestTxn(), result.GetResponseTxn())
+		eachRange(ops[i].GetRequestTxn(), result.GetResponseTxn(), fn)
 	}
 }
 
@@ -39,15 +46,13 @@ type indexReads struct{ rpc.LimitedKV }
 
 func (r indexReads) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
 	response, err := r.LimitedKV.RangeWithin(ctx, req, maxBytes)
-	if fromIndex(req) {
-		omitLeases(response.GetKvs())
-	}
+	omitLeasesOf(req, response)
 	return response, err
 }
 
 func (r indexReads) ReadTxnWithin(ctx context.Context, req *pb.TxnRequest, maxBytes int64) (*pb.TxnResponse, error) {
 	response, err := r.LimitedKV.ReadTxnWithin(ctx, req, maxBytes)
-	omitLeasesInTxn(req, response)
+	eachRange(req, response, omitLeasesOf)
 	return response, err
 }
 

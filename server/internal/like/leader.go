@@ -71,7 +71,13 @@ type reads struct {
 	node *raftnode.Node
 }
 
+// staleKey marks the context of a transaction that only compares. etcd answers it without asking the leader.
+type staleKey struct{}
+
 func (r reads) LinearizableRead(ctx context.Context) error {
+	if ctx.Value(staleKey{}) != nil {
+		return nil
+	}
 	return underOneLeader(r.node, func() error { return r.KV.LinearizableRead(ctx) })
 }
 

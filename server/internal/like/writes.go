@@ -20,10 +20,15 @@ func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 	caller := placeOf(ctx)
 	caller.proposing(req)
 	start, overflowed := time.Now(), p.etcd.overflowed.Load()
-	value, err := p.proposeOnce(ctx, req)
+	command := req
+	if req.Txn != nil {
+		command = &pb.InternalRaftRequest{Header: req.Header, Txn: unsortedTxn(req.Txn)}
+	}
+	value, err := p.proposeOnce(ctx, command)
 	caller.applied(req, value)
 	if txn, ok := value.(*pb.TxnResponse); ok {
-		omitLeasesInTxn(req.Txn, txn)
+		eachRange(req.Txn, txn, sortLate)
+		eachRange(req.Txn, txn, omitLeasesOf)
 	}
 	if err == nil && quota.Cost(req) > 0 && p.etcd.overflowed.Load() > overflowed && p.full() {
 		// Concurrent writes have used up the room since this one was admitted. Admit raises the alarm.

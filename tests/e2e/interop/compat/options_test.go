@@ -30,15 +30,18 @@ func TestRangeOptions(t *testing.T) {
 		sync.Mutex
 		steps []error
 	}
+	compare := func(st step) {
+		if got, want := p.ours.do(st), p.theirs.do(forEtcd(st)); !got.equal(want) {
+			differ.Lock()
+			defer differ.Unlock()
+			differ.steps = append(differ.steps, fmt.Errorf("%v\nupkeep: %v\netcd:   %v", st, got, want))
+		}
+	}
 	var asking sync.WaitGroup
 	for range 2 * runtime.GOMAXPROCS(0) {
 		asking.Go(func() {
 			for st := range steps {
-				if got, want := p.ours.do(st), p.theirs.do(forEtcd(st)); !got.equal(want) {
-					differ.Lock()
-					differ.steps = append(differ.steps, fmt.Errorf("%v\nupkeep: %v\netcd:   %v", st, got, want))
-					differ.Unlock()
-				}
+				compare(st)
 			}
 		})
 	}
@@ -64,9 +67,7 @@ func TestRangeOptions(t *testing.T) {
 		for _, r := range chunk {
 			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}})
 		}
-		if err := p.play(step{req: txn}); err != nil {
-			differ.steps = append(differ.steps, err)
-		}
+		compare(step{req: txn})
 	}
 	t.Logf("%d combinations", len(all))
 	for _, err := range differ.steps[:min(len(differ.steps), 5)] {
@@ -77,13 +78,29 @@ func TestRangeOptions(t *testing.T) {
 	}
 }
 
-// forEtcd returns the step to send to etcd. A stream that is not sorted by key becomes a unary call, because etcd would
-// send some keys twice: it sorts each piece separately, and continues after the last key of the piece. Upkeep's stream
-// must return the same pairs as the unary call.
+// forEtcd returns the step to send to etcd, which needs help with a sort target without a sort order:
+//
+//   - With a limit, the order is added, because etcd would sort only the first keys.
+//   - A stream becomes a unary call, because etcd would send some keys twice: it sorts each piece separately, and
+//     continues after the last key of the piece. Upkeep's stream must return the same pairs as the unary call.
 func forEtcd(st step) step {
-	r, ok := st.req.(*pb.RangeRequest)
-	if ok && r.SortTarget != pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_NONE && filters(r) == 0 {
+	st.req = proto.Clone(st.req)
+	help := func(r *pb.RangeRequest) {
+		if r.GetSortTarget() == pb.RangeRequest_KEY || r.SortOrder != pb.RangeRequest_NONE || filters(r) > 0 {
+			return
+		}
 		st.method = ""
+		if r.Limit > 0 {
+			r.SortOrder = pb.RangeRequest_ASCEND
+		}
+	}
+	switch r := st.req.(type) {
+	case *pb.RangeRequest:
+		help(r)
+	case *pb.TxnRequest:
+		for _, op := range r.Success {
+			help(op.GetRequestRange())
+		}
 	}
 	return st
 }
