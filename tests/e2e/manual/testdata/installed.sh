@@ -1,8 +1,9 @@
 # Runs after shell.sh, and makes the machine behave as if the package were installed. It follows the table of steps in
 # docs/troubleshooting.md. The data directory DIR has its WAL in DIR.wal.
+# shellcheck shell=bash
 
 # unit prints a setting of the packaged unit.
-unit() { sed -n "s/^$1=//p" "$checkout/packaging/service/upkeep.service"; }
+unit() { sed -n "s/^$1=//p" "${checkout:?}/packaging/service/upkeep.service"; }
 
 # settings prints the flags of a member as a config file. The file also replaces the environment.
 settings() {
@@ -23,11 +24,12 @@ settings() {
 
 # launch runs a member as systemd runs the unit. It ends with the exit code of a member that is not restarted.
 launch() {
-	local member code
+	local command member code
+	read -ra command < <(unit ExecStart | sed "s|/usr/bin/||; s|/etc/upkeep|$HOME/etc|")
 	settings "${@:2}" >~/etc/upkeep.yaml
 	trap 'kill $member; wait $member; exit' TERM
 	while :; do
-		$(unit ExecStart | sed "s|/usr/bin/||; s|/etc/upkeep|$HOME/etc|") &
+		"${command[@]}" &
 		member=$!
 		wait $member
 		code=$?

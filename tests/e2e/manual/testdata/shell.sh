@@ -25,7 +25,7 @@ serve_again() { serve "${served[@]}"; }
 
 # exits_with waits until the server ends and stays stopped, and fails unless it has this exit code.
 exits_with() {
-	wait $server
+	wait "$server"
 	local code=$?
 	server=
 	[ $code = "$1" ]
