@@ -28,8 +28,8 @@ func featuresOf(bits int) features {
 	return features{bits&1 != 0, bits&2 != 0, bits&4 != 0, bits&8 != 0, bits&16 != 0}
 }
 
-// TestSecondTestIsLikeTheFirst plays a story twice with the same clients, with a reset in between. It draws two
-// combinations of features and adds their opposites, so that each feature is both on and off. The full run has all.
+// TestSecondTestIsLikeTheFirst plays a story twice with the same clients, with a reset in between. It does so with
+// no and with all features, and with a drawn combination and its opposite. The full run has all combinations.
 func TestSecondTestIsLikeTheFirst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("is slow")
@@ -37,7 +37,7 @@ func TestSecondTestIsLikeTheFirst(t *testing.T) {
 	seed, _ := longrun.Seed(t)
 	drawn := rand.New(rand.NewPCG(seed, 0)).Perm(combinations / 2)
 	if !longrun.Asked(t) {
-		drawn = drawn[:2]
+		drawn = slices.Compact([]int{0, drawn[0]})
 	}
 	for _, bits := range drawn {
 		for _, f := range []features{featuresOf(bits), featuresOf(^bits)} {
@@ -120,6 +120,7 @@ func (s *suite) play(t *testing.T) (answers []string) {
 		}
 	}
 
+	s.command(t, "advance 30s") // the first backup must not race with the puts
 	if s.Passwords {
 		must(s.fixture.UserAdd(ctx, "root", "secret"))
 		must(s.fixture.UserGrantRole(ctx, "root", "root"))
