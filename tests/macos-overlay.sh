@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes DIR/overlay.json, with which Go on Linux compiles programs that behave more like those for a Mac:
 #
-#   tests/macos-overlay.sh /tmp/mac && go test -vet=off -overlay /tmp/mac/overlay.json ./cmd/upkeep/links
+#   tests/macos-overlay.sh /tmp/mac && go test -vet=off -overlay /tmp/mac/overlay.json ./internal/harness/links
 set -euo pipefail
 mkdir -p "${1:?give a directory for the overlay}"
 out=$(realpath "$1")

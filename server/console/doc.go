@@ -13,6 +13,7 @@
 //
 // page/scenes is the program of the pages that `upkeep learn --scenes` records. [Standalone] assembles them.
 //
-// The server of the page determines what the page can access. A member serves the page only for itself. cmd/upkeep/control serves it for
-// all members of a cluster on this machine, and also allows it to control their processes.
+// The server of the page determines what the page can access. A member serves the page only for itself.
+// internal/harness/control serves it for all members of a cluster on this machine, and also allows it to control their
+// processes.
 package console

@@ -131,22 +131,22 @@ func accessMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestRevocationEndsElectionsAndLocks"}},
 	}, {
 		what:    "console: it answers to any host name that resolves to this machine",
-		pkg:     "cmd/upkeep/control",
+		pkg:     "internal/harness/control",
 		old:     "if !isLoopback(r.Host) {",
 		mutated: `if r.Host == "" {`,
-		tests:   []suite{{"cmd/upkeep/control", "TestOnlyLocal"}},
+		tests:   []suite{{"internal/harness/control", "TestOnlyLocal"}},
 	}, {
 		what:    "console: it answers requests of other web pages",
-		pkg:     "cmd/upkeep/control",
+		pkg:     "internal/harness/control",
 		old:     `origin != "http://"+r.Host {`,
 		mutated: `origin == "null" {`,
-		tests:   []suite{{"cmd/upkeep/control", "TestOnlyLocal"}},
+		tests:   []suite{{"internal/harness/control", "TestOnlyLocal"}},
 	}, {
 		what:    "console: the token is optional",
-		pkg:     "cmd/upkeep/control",
+		pkg:     "internal/harness/control",
 		old:     "[]byte(c.Token)) != 1 {",
 		mutated: `[]byte(c.Token)) != 1 && r.Header.Get(TokenHeader) != "" {`,
-		tests:   []suite{{"cmd/upkeep/control", "TestToken"}},
+		tests:   []suite{{"internal/harness/control", "TestToken"}},
 	}, {
 		what:    "users file: a member with an old copy brings the old password back",
 		pkg:     "server/internal/usersfile",

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/statustable"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Run implements lab.Cluster.

@@ -12,8 +12,8 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // NewShell returns a shell for the lines that a learner types. It has the commands of labs and those in more, and the

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 

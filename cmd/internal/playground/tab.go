@@ -13,8 +13,8 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
 )
 
 // Tab serves the requests of the page. The first one must be /start, and must have ended before the next one begins.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 const help = `etcdctl …           the client, also as etcdutl and upkeepctl; it talks to m1

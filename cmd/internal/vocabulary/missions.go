@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // OfOperators lists the words of the labs that also work in a mission, because the operators of a real cluster could do

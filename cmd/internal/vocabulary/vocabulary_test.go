@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Each command of upkeepctl must work at the prompt, and must not take a word away from the cluster.

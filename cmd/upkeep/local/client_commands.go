@@ -11,7 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

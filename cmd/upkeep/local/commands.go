@@ -10,9 +10,9 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // words returns all commands, for completion.

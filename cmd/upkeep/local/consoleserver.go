@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/shellword"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/server/portuse"

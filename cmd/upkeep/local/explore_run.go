@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

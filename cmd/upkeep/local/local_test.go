@@ -23,8 +23,8 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	_ "github.com/upkeep-kv/upkeep/internal/testenv"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/ports"

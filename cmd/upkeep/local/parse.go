@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -12,10 +12,10 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/clientpath"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
 

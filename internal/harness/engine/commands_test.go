@@ -10,9 +10,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // TestEveryVerb executes every verb of the table, in an order in which each of them has something to do.

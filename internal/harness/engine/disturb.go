@@ -9,13 +9,13 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/clientpath"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // disturber does the maintenance that a schedule has for a request. None of it loses an acknowledged write.

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 func TestDefragBlocksForAGivenTime(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 func add(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {

@@ -7,8 +7,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 var processCommands = map[string]commandFunc{

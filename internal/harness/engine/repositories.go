@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 

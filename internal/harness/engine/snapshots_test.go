@@ -10,10 +10,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 func withSnapshot(t *testing.T) *engine.Cluster {

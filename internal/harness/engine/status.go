@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/internal/harness/statustable"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Status implements verbs.Cluster.

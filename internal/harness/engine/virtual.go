@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/clientpath"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/internal/harness/machine"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"

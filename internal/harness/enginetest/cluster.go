@@ -16,8 +16,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Start starts a cluster of three members and a client. The client runs in real time, like a client in another program.

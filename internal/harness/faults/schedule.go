@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Schedule lists faults that each test suffers, although it has not asked for them. As text, it looks like

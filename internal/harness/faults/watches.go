@@ -16,8 +16,8 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // startPut writes a key while time is held, and returns a channel that is closed when the write has succeeded.

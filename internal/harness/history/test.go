@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Test is the record of the current test.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Supports reports whether the members of the plan know a verb.

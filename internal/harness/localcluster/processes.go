@@ -14,10 +14,10 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/links"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/links"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

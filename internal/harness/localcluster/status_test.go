@@ -7,8 +7,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // TestStatusFitsATerminal checks that no line is longer than 80 columns. Most terminals break longer lines in the

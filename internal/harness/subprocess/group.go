@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/child"
 )
 
 // longestStop is how long background processes may keep the output open after they were asked to stop.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/timers"
+	"github.com/upkeep-kv/upkeep/internal/child"
+	"github.com/upkeep-kv/upkeep/internal/timers"
 )
 
 // StartMember starts a member of a local cluster, which ends when this program ends, on every system. It calls onLine

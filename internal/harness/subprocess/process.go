@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/child"
 )
 
 // Process is a process that this program has started.

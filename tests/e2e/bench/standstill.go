@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/child"
 )
 
 // A processor of a virtual machine may stand still for some milliseconds while the host does something else. This

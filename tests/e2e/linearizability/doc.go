@@ -2,7 +2,7 @@
 // checks their history with tests/linearizability.
 //
 // Full and slow disks need a tmpfs, which only root may mount, and a seccomp filter. Without them, the test says so and
-// uses other faults. Network partitions are made by a proxy, cmd/upkeep/links, and not with network namespaces.
+// uses other faults. Network partitions are made by a proxy, internal/harness/links, and not with network namespaces.
 //
 // Members measure time with the monotonic clock, which a test cannot change. Pausing a process is the closest
 // substitute. Of the random tests, only tests/simulation changes the wall clock, on which compaction and maintenance

@@ -17,7 +17,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
+	"github.com/upkeep-kv/upkeep/internal/harness/links"
 	"github.com/upkeep-kv/upkeep/tests/linearizability"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"

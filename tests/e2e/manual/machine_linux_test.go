@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/child"
 	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Command executes a command of `upkeep local`, and returns its answer.

@@ -28,7 +28,7 @@ var layers = []layer{
 	{"store", []string{"database"}, "mvcc/... quota/..."},
 	{"snapshots", []string{"store", "log"}, "snapshot/..."},
 
-	// The wings of the server.
+	// The layers of the server.
 	{"base", []string{"helpers"}, "server/config server/tlsconfig server/portuse server/budget server/metrics " +
 		"server/logtext server/tracing/... server/maintenance/policy server/maintenance/rule server/maintenance/window"},
 	{"state", []string{"base", "store", "log"},
@@ -40,7 +40,8 @@ var layers = []layer{
 	{"api", []string{"maintenance"},
 		"server server/listen server/grpcconn server/rpc server/gateway server/httpapi server/console"},
 
-	{"programs", []string{"api"}, "cmd/... internal/harness/... packaging/..."},
+	{"harness", []string{"api"}, "internal/harness/..."},
+	{"programs", []string{"harness"}, "cmd/... packaging/..."},
 	{"tests", []string{"programs"}, "tests/..."},
 }
 
@@ -118,15 +119,17 @@ func TestLayers(t *testing.T) {
 
 func TestImportsAgainstTheLayersAreFound(t *testing.T) {
 	graph := importGraph{
-		"backend":             {"internal/new", "internal/harness/fleet"},
-		"mvcc":                {"backend/new", "raftnode"},
-		"raftnode":            {"backend/vfs", "mvcc/index"},
-		"server":              {"server/internal/new"},
-		"server/apply":        {"server/internal/new"},
-		"server/internal/new": {"mvcc", "server/rpc"},
+		"backend":              {"internal/new", "internal/harness/fleet"},
+		"internal/harness/new": {"server", "cmd/upkeep/local"},
+		"mvcc":                 {"backend/new", "raftnode"},
+		"raftnode":             {"backend/vfs", "mvcc/index"},
+		"server":               {"server/internal/new"},
+		"server/apply":         {"server/internal/new"},
+		"server/internal/new":  {"mvcc", "server/rpc"},
 	}
 	want := []string{
 		"backend → internal/harness/fleet",
+		"internal/harness/new → cmd/upkeep/local",
 		"mvcc → raftnode",
 		"raftnode → mvcc/index",
 		"server/apply → server/internal/new → server/rpc",

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/internal/harness/control"
 	"github.com/upkeep-kv/upkeep/proto/buffers"
 )
 

@@ -24,7 +24,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/internal/window"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/child"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // baseline describes the behavior of a test, or of the whole command, without faults.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // Verdict is the result of a schedule or of a kind of fault.

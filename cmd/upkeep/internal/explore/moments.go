@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
 
 // moment is a request of a run without faults, and its circumstances.

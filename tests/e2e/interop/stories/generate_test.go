@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 )
 
