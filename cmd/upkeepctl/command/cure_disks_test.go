@@ -19,6 +19,9 @@ func (p *playedStory) drawDisks() {
 }
 
 func (p *playedStory) sizeDisks() {
+	if p.disk == 0 {
+		return
+	}
 	for i, m := range p.c.Members() {
 		size := p.disk
 		if p.unequal && i > 0 {
@@ -26,6 +29,7 @@ func (p *playedStory) sizeDisks() {
 		}
 		m.SizeDisk(size)
 	}
+	time.Sleep(2 * time.Second) // the members have started on the real disk, and measure it once a second
 }
 
 // checkLeftBehind ends a story with disks. The content takes more than a quarter of a disk, so the others may have
