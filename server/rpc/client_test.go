@@ -76,7 +76,8 @@ func TestReadPaths(t *testing.T) {
 		{"compare-only txn", func() error {
 			_, err := c.Txn(h.ctx).If(clientv3.Compare(clientv3.Version("a"), "=", 0)).Commit()
 			return err
-		}, 0, 0},
+		}, 1, 0},
+		{"empty txn", func() error { _, err := c.Txn(h.ctx).Commit(); return err }, 0, 0},
 		{"nested read-only txn", func() error {
 			_, err := c.Txn(h.ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpGet("a")}, nil)).Commit()
 			return err
