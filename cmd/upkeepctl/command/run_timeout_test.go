@@ -93,6 +93,14 @@ func (s slowStore) Put(ctx context.Context, name string, size int64, write func(
 	return s.Store.Put(ctx, name, size, write)
 }
 
+// slowBackups delays backups until the time that end has when they begin.
+func slowBackups(end *time.Time) cluster.Option {
+	return cluster.Clients(server.Clients{OpenBackups: func(location string) (backup.Store, error) {
+		s, err := backup.OpenStore(location)
+		return slowStore{s, *end}, err
+	}})
+}
+
 // The default timeout lets a task finish, unless it belongs to a recovery. A timeout that was given does not.
 func TestTimeoutOfALongTask(t *testing.T) {
 	const taskTakes = 62 * time.Minute
@@ -108,12 +116,8 @@ func TestTimeoutOfALongTask(t *testing.T) {
 	} {
 		inVirtualTime(t, func(t *testing.T, _ *network) {
 			var end time.Time
-			slowBackups := cluster.Clients(server.Clients{OpenBackups: func(location string) (backup.Store, error) {
-				s, err := backup.OpenStore(location)
-				return slowStore{s, end}, err
-			}})
 			c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.Heartbeat(5*time.Second),
-				slowBackups)
+				slowBackups(&end))
 			fillUp(t, c, 1)
 			m := c.Leader()
 			c.Compact(m.Server().Revision())
@@ -142,5 +146,22 @@ func TestTimeoutOfARunThatWaits(t *testing.T) {
 		m.EndStalls()
 		c.Wait("the end of the task", func() bool { return m.OpenTask() == nil })
 		mustEndAfter(t, c, line, 30*time.Second, "did not finish in time")
+	})
+}
+
+// A task that has outlived its run blocks all others. The run can no longer be cancelled, so the error names a remedy.
+func TestCancelAfterTheTimeout(t *testing.T) {
+	repository := t.TempDir()
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		end := time.Now().Add(time.Hour)
+		c := cluster.Start(t, cluster.Members(1), slowBackups(&end))
+		c.Put("k", "v")
+		mustEndAfter(t, c, "backup run --timeout 30s --repository "+repository, 30*time.Second, "is still open")
+		for _, line := range []string{"maintenance cancel", "maintenance cancel 1"} {
+			mustEndAfter(t, c, line, 0, "`upkeepctl maintenance pause --endpoints", "`upkeepctl maintenance resume")
+		}
+		runAt(t, c, "maintenance pause")
+		runAt(t, c, "maintenance resume")
+		runAt(t, c, "maintenance run defrag --cluster --follow --timeout 1m")
 	})
 }
