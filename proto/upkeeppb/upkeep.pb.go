@@ -654,7 +654,8 @@ type RunRequest struct {
 	Kind       schedulepb.Kind         `protobuf:"varint,1,opt,name=kind,proto3,enum=upkeep.schedulepb.Kind" json:"kind,omitempty"`
 	Members    []uint64                `protobuf:"varint,2,rep,packed,name=members,proto3" json:"members,omitempty"`
 	Parameters []*schedulepb.Parameter `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty"`
-	// The timeout of the run. 0 or exactly one hour is the default, which ends only a recovery during its own task.
+	// The timeout of the run, including waiting times. 0 and exactly one hour both mean the default: the run fails after
+	// an hour, but a run other than a recovery first lets its open task finish.
 	Timeout       int64 `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
