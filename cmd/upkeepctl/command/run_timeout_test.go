@@ -165,3 +165,32 @@ func TestCancelAfterTheTimeout(t *testing.T) {
 		runAt(t, c, "maintenance run defrag --cluster --follow --timeout 1m")
 	})
 }
+
+// Slow commits do not keep a run from starting, even if one of the members is always in the middle of a long one.
+func TestRunBesideSlowCommits(t *testing.T) {
+	const commitTakes = 24 * time.Second
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t)
+		client := c.Leader().Client()
+		var writer routine.Loop
+		writer.Start(func(ctx context.Context) {
+			for routine.Sleep(ctx, time.Second) == nil {
+				_, _ = client.Put(ctx, "k", "v") // the last one is cancelled
+			}
+		})
+		defer writer.Stop()
+		for _, m := range c.Members() {
+			var disk routine.Loop
+			disk.Start(func(ctx context.Context) {
+				for ctx.Err() == nil {
+					m.Stall(stall.Commit, commitTakes)
+					_ = routine.Sleep(ctx, commitTakes+time.Nanosecond) // the waiting commit passes in between
+				}
+			})
+			defer m.EndStalls()
+			defer disk.Stop()
+			time.Sleep(commitTakes / 3)
+		}
+		runAt(t, c, "maintenance run defrag --cluster --follow --timeout 5m")
+	})
+}
