@@ -3,7 +3,7 @@ package backend
 import (
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
-	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/internal/trust"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -45,20 +45,20 @@ const LargeBytes = boltfile.LargeBytes
 type Prefetcher = boltfile.Prefetcher
 
 // Provenance says who has last written a file.
-type Provenance = integrity.Provenance
+type Provenance = trust.Provenance
 
 const (
 	// Unsealed means that it is unknown, as after a crash.
-	Unsealed = integrity.Unsealed
+	Unsealed = trust.Unsealed
 	// Sealed means that nothing has been committed since a clean stop, or that the file was installed with Replace.
-	Sealed = integrity.Sealed
+	Sealed = trust.Sealed
 	// Foreign means that another program has committed since a clean stop. It may have rewritten anything.
-	Foreign = integrity.Foreign
+	Foreign = trust.Foreign
 )
 
 type (
 	// Expectation describes the changes that bucket Key must contain; see Backend.Expect.
-	Expectation = integrity.Expectation
+	Expectation = trust.Expectation
 	// ChangeCheck receives consecutive entries of bucket Key. Its errors describe a change that is wrong or missing.
-	ChangeCheck = integrity.ChangeCheck
+	ChangeCheck = trust.ChangeCheck
 )

@@ -33,7 +33,7 @@
 //   - Package dbfile opens, locks and maps files. A dbfile.Cursor scans a bucket in chunks, each of which may use
 //     another transaction: Resume continues after the last key, and InChunk holds until the budget or the bucket ends.
 //     dbfile.Catch turns bbolt's panic on a damaged page into an error that matches ErrCorrupt.
-//   - Package integrity knows whether the data can be trusted (trust.go). An integrity.Scrubber compares the file with
+//   - Package trust knows whether the data can be trusted (trust.go). A trust.Scrubber compares the file with
 //     its checksums, chunk by chunk, so that no copy passes damage on. If a copy fails, Backend.blame finds out
 //     whether the original is damaged.
 //   - Package boltfile reads and writes pages in bbolt's format, without bbolt.

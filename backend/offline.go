@@ -9,7 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
-	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/internal/trust"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -31,12 +31,12 @@ func OpenFile(ctx context.Context, path string) (*File, error) { return dbfile.O
 // a Backend has closed it, the pages of the bucket Key are checked only when they are first scanned. A Backend that
 // gets the result of File.Walk checks them in CompleteCheck.
 func OpenSealed(ctx context.Context, path string) (*File, error) {
-	return integrity.OpenSealed(ctx, path)
+	return trust.OpenSealed(ctx, path)
 }
 
 // RemoveSeal makes the next start treat the file at path as after a crash. It also forgets that the file is damaged.
 func RemoveSeal(path string) error {
-	return integrity.RemoveSeal(path)
+	return trust.RemoveSeal(path)
 }
 
 // CheckSize returns the reason why a file of the given size cannot be a complete database, or "" if

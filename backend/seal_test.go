@@ -12,7 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
-	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/internal/trust"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
@@ -76,7 +76,7 @@ func TestSeal(t *testing.T) {
 	if !quick || dumpNow(t, b) != content {
 		t.Fatalf("the start has used the seal: %v; otherwise, the content has changed", quick)
 	}
-	if _, err := os.Stat(integrity.SealPath(path)); err == nil {
+	if _, err := os.Stat(trust.SealPath(path)); err == nil {
 		t.Error("the seal is still there, so a crash at a damaged page would repeat itself")
 	}
 	chunks := 0
@@ -104,7 +104,7 @@ func TestBrokenSeal(t *testing.T) {
 		"the free list is damaged":     func(t *testing.T, path string) { flipInFreeList(t, path, 16) },
 		"its header claims more pages": func(t *testing.T, path string) { flipInFreeList(t, path, 12) },
 		"the seal is cut off": func(t *testing.T, path string) {
-			must(t, os.Truncate(integrity.SealPath(path), 20))
+			must(t, os.Truncate(trust.SealPath(path), 20))
 		},
 		"a crash": func(t *testing.T, path string) {
 			b, _ := startFrom(t, Config{Path: path})
@@ -166,7 +166,7 @@ func TestScanOfSealedFile(t *testing.T) {
 // flipInFreeList flips a bit at an offset in the stored free list of a sealed file.
 func flipInFreeList(t *testing.T, path string, offset int) {
 	var transaction, root, pages, list int
-	_, err := fmt.Sscanf(integrity.ReadSeal(path).FreeList, "transaction %d, root %d, %d pages, free list on page %d",
+	_, err := fmt.Sscanf(trust.ReadSeal(path).FreeList, "transaction %d, root %d, %d pages, free list on page %d",
 		&transaction, &root, &pages, &list)
 	must(t, err)
 	data, err := os.ReadFile(path)
@@ -177,8 +177,8 @@ func flipInFreeList(t *testing.T, path string, offset int) {
 
 func TestSealOfEarlierRelease(t *testing.T) {
 	path, _ := sealed(t)
-	line, _, _ := strings.Cut(integrity.ReadSeal(path).FreeList, "\n")
-	must(t, os.WriteFile(integrity.SealPath(path), []byte(line+"\n"), 0o600))
+	line, _, _ := strings.Cut(trust.ReadSeal(path).FreeList, "\n")
+	must(t, os.WriteFile(trust.SealPath(path), []byte(line+"\n"), 0o600))
 	b, quick := startFrom(t, Config{Path: path})
 	if !quick {
 		t.Error("the start has read all pages")

@@ -12,7 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
-	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/internal/trust"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
@@ -37,18 +37,18 @@ type handle struct {
 	refs      atomic.Int64
 	reaper    *reaper
 
-	trust      *integrity.State
-	lastCommit atomic.Pointer[integrity.LastCommit] // gives each new sharedTx its sums
+	trust      *trust.State
+	lastCommit atomic.Pointer[trust.LastCommit] // gives each new sharedTx its sums
 }
 
 // newHandle returns a handle for db. It takes ownership of db, even if it returns an error.
-func newHandle(db *bolt.DB, r *reaper, trust *integrity.State) (*handle, error) {
+func newHandle(db *bolt.DB, r *reaper, state *trust.State) (*handle, error) {
 	file, err := vfs.OpenShared(db.Path(), os.O_RDWR, 0)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	h := &handle{db: db, file: file, reaper: r, trust: trust}
-	h.lastCommit.Store(&integrity.LastCommit{})
+	h := &handle{db: db, file: file, reaper: r, trust: state}
+	h.lastCommit.Store(&trust.LastCommit{})
 	h.refs.Store(1)
 	r.opened()
 	return h, nil
@@ -107,8 +107,8 @@ type sharedTx struct {
 	buckets [schema.BucketCount]*bolt.Bucket // the bucket Upkeep may be nil
 	// cursors are reused by get, because a new cursor costs four allocations.
 	cursors     sync.Pool
-	index, term uint64         // index and term of the last log entry that tx contains
-	sums        integrity.Sums // of what the commits up to tx have written
+	index, term uint64     // index and term of the last log entry that tx contains
+	sums        trust.Sums // of what the commits up to tx have written
 }
 
 // newSharedTx opens a read transaction on the committed state. The caller must hold a reference to the handle.

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
-	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/internal/trust"
 )
 
 // ErrDirectorySync marks a replacement of the file that has taken place, but may not survive a crash. Views show the
@@ -34,7 +34,7 @@ func (b *Backend) swap(db *dbfile.DB, from string, kind swapKind) error {
 	if err != nil {
 		return err
 	}
-	h.lastCommit.Store(&integrity.LastCommit{After: b.state.Load().shared.sums})
+	h.lastCommit.Store(&trust.LastCommit{After: b.state.Load().shared.sums})
 	shared, err := h.firstTx()
 	if err != nil {
 		h.unref()

@@ -11,14 +11,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
-	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/internal/trust"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
-// Package integrity decides whether the data can be trusted. This file exports its answers, and runs its checks.
+// Package trust decides whether the data can be trusted. This file exports its answers, and runs its checks.
 
 // trust returns what is known about the data in the current file.
-func (b *Backend) trust() *integrity.State {
+func (b *Backend) trust() *trust.State {
 	if s := b.state.Load(); s != nil {
 		return s.shared.handle.trust
 	}
@@ -104,10 +104,10 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 		return err
 	}
 	defer done()
-	started, trust := time.Now(), b.trust()
-	job := b.cfg.Pace.Start(integrity.ChunkSizes)
+	started, state := time.Now(), b.trust()
+	job := b.cfg.Pace.Start(trust.ChunkSizes)
 	defer job.Close()
-	check := trust.Scrub()
+	check := state.Scrub()
 	defer check.Close()
 	for {
 		if pauseForDefrag {
@@ -115,7 +115,7 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 				return err
 			}
 		}
-		done, err := b.verifyChunk(check, trust, job.Size())
+		done, err := b.verifyChunk(check, state, job.Size())
 		if err != nil {
 			return fmt.Errorf("check %s: %w", b.cfg.Path, err)
 		}
@@ -126,7 +126,7 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 			return err
 		}
 	}
-	if trust.Acquit(check) {
+	if state.Acquit(check) {
 		if err := b.RecordDamage(ctx); err != nil {
 			return err
 		}
@@ -135,7 +135,7 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 	return nil
 }
 
-func (b *Backend) verifyChunk(check *integrity.Scrubber, of *integrity.State, budget int) (done bool, err error) {
+func (b *Backend) verifyChunk(check *trust.Scrubber, of *trust.State, budget int) (done bool, err error) {
 	shared, err := b.pin()
 	if err != nil {
 		return false, err
@@ -177,8 +177,8 @@ func (b *Backend) RecordDamage(ctx context.Context) error {
 	return b.pipeline.exclusively(ctx, b.unseal)
 }
 
-func (c *Config) sealer() integrity.Sealer {
-	return integrity.Sealer{Path: c.Path, NoSync: c.NoSync, LargeBytes: c.largeBytes, SyncDir: c.syncDir}
+func (c *Config) sealer() trust.Sealer {
+	return trust.Sealer{Path: c.Path, NoSync: c.NoSync, LargeBytes: c.largeBytes, SyncDir: c.syncDir}
 }
 
 // unseal leaves only the known damage in the seal. No commit may be in progress.
@@ -198,9 +198,9 @@ func (b *Backend) seal() {
 	}
 }
 
-// forCheck returns s in the form that package integrity needs.
-func (s *sharedTx) forCheck() *integrity.Source {
-	source := integrity.Source{Tx: s.tx, Revisions: s.buckets[schema.Key], File: s.file, Applied: s.index, Sums: s.sums}
+// forCheck returns s in the form that package trust needs.
+func (s *sharedTx) forCheck() *trust.Source {
+	source := trust.Source{Tx: s.tx, Revisions: s.buckets[schema.Key], File: s.file, Applied: s.index, Sums: s.sums}
 	if s.handle != nil {
 		source.State = s.handle.trust
 	}
@@ -208,7 +208,7 @@ func (s *sharedTx) forCheck() *integrity.Source {
 }
 
 // breakSeal compares a file that was just opened with its seal. s must be its only transaction.
-func (s *sharedTx) breakSeal(seal integrity.Seal, cfg *Config) error {
+func (s *sharedTx) breakSeal(seal trust.Seal, cfg *Config) error {
 	if err := s.learnSums(); err != nil {
 		return fmt.Errorf("%s: %w", cfg.Path, err)
 	}
@@ -217,8 +217,8 @@ func (s *sharedTx) breakSeal(seal integrity.Seal, cfg *Config) error {
 
 // learnSums takes the sums of a file that was just opened from its content. s must be its only transaction.
 func (s *sharedTx) learnSums() (err error) {
-	s.sums, err = integrity.SumsOf(s.tx)
-	s.handle.lastCommit.Store(&integrity.LastCommit{After: s.sums})
+	s.sums, err = trust.SumsOf(s.tx)
+	s.handle.lastCommit.Store(&trust.LastCommit{After: s.sums})
 	return err
 }
 
@@ -240,5 +240,5 @@ func (s *sharedTx) advanceSums(tx *bolt.Tx, j *job, small []Op) {
 	if len(ops) > len(small) {
 		ops = dbfile.LastOps(ops)
 	}
-	s.handle.lastCommit.Store(&integrity.LastCommit{ID: tx.ID(), Before: s.sums, After: s.sums.With(tx, ops, revision)})
+	s.handle.lastCommit.Store(&trust.LastCommit{ID: tx.ID(), Before: s.sums, After: s.sums.With(tx, ops, revision)})
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // changeSums owns the checksums of the changes in the database. It knows where they came from, and so what remains to
-// be checked. Package backend/internal/integrity has the rules for the file as a whole.
+// be checked. Package backend/internal/trust has the rules for the file as a whole.
 type changeSums struct {
 	backend *backend.Backend
 	off     bool // Config.NoChecksums

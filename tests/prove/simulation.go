@@ -13,7 +13,7 @@ import (
 // corePackages are the packages of raft, storage and membership.
 var corePackages = []string{
 	"raftnode", "raftnode/transport", "raftnode/wal", "mvcc", "mvcc/index",
-	"backend", "backend/internal/boltfile", "backend/internal/dbfile", "backend/internal/integrity",
+	"backend", "backend/internal/boltfile", "backend/internal/dbfile", "backend/internal/trust",
 	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/joining",
 }
 

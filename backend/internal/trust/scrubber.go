@@ -1,4 +1,4 @@
-package integrity
+package trust
 
 import (
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"

@@ -1,4 +1,4 @@
-package integrity
+package trust
 
 import (
 	"crypto/rand"

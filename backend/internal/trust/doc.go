@@ -1,4 +1,4 @@
-// Package integrity decides how far the data in a database file can be trusted. One State has all that is known about
+// Package trust decides how far the data in a database file can be trusted. One State has all that is known about
 // it. The backend reports what it sees, and chooses the time for checks.
 //
 // # What is checked, and when
@@ -47,4 +47,4 @@
 // The process can crash if, while it runs, a page comes to point to itself or to a page above it, or claims a huge
 // length, or if the disk fails to read a large value or the first two pages. The next start then checks all pages.
 // docs/troubleshooting.md has the limits that can cost data.
-package integrity
+package trust

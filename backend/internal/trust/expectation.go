@@ -1,4 +1,4 @@
-package integrity
+package trust
 
 // Expectation describes the changes that bucket Key must contain. It returns a check for the entries after the given
 // key, or for all entries if the key is nil.
