@@ -8,7 +8,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/snapshot"
-	"github.com/upkeep-kv/upkeep/snapshot/internal/rehearsal"
 )
 
 // A rehearsal checks the pages before it uses them. After an error, it leaves the database to its caller.
@@ -22,12 +21,11 @@ func TestFailedRehearsal(t *testing.T) {
 			clear(database[2*4096:])
 		}
 		o := snapshot.RestoreOptions{
-			SnapshotPath: filepath.Join(t.TempDir(), "db"), DataDir: t.TempDir(),
-			Move: true, SkipHashCheck: true, InitialMmapBytes: 1 << 24,
+			SnapshotPath: filepath.Join(t.TempDir(), "db"), DataDir: t.TempDir(), InitialMmapBytes: 1 << 24,
 		}
 		must(t, os.WriteFile(o.SnapshotPath, database, 0o600))
-		ctx := rehearsal.With(t.Context(), func(*mvcc.File) error { return refused })
-		if _, err := snapshot.Restore(ctx, o); !errors.Is(err, want) {
+		check := func(*mvcc.File) error { return refused }
+		if err := snapshot.Rehearse(t.Context(), o, check); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 		_, err := os.Stat(filepath.Join(o.DataDir, "restore.part", "member", "snap", "db"))
