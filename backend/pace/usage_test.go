@@ -2,8 +2,9 @@ package pace
 
 import (
 	"testing"
-	"testing/fstest"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func TestUsedIdleProcessor(t *testing.T) {
@@ -32,28 +33,25 @@ func TestUsedIdleProcessor(t *testing.T) {
 	}
 }
 
-func TestHasCPULimit(t *testing.T) {
-	const v1, v2 = "5:cpuset:/\n4:cpu,cpuacct:/pods/a\n0::/\n", "0::/pods/a\n"
-	for name, test := range map[string]struct {
-		groups, file, limit string
-		want                bool
-	}{
-		"no cgroups":          {"", "cpu.max", "100000 100000\n", false},
-		"no limit":            {v2, "pods/a/cpu.max", "max 100000\n", false},
-		"own group":           {v2, "pods/a/cpu.max", "150000 100000\n", true},
-		"group above":         {v2, "pods/cpu.max", "150000 100000\n", true},
-		"other group":         {v2, "pods/b/cpu.max", "150000 100000\n", false},
-		"container":           {"0::/\n", "cpu.max", "50000 100000\n", true},
-		"outside of its root": {"0::/../b\n", "cpu.max", "max 100000\n", false},
-		"v1 without a limit":  {v1, "cpu/pods/a/cpu.cfs_quota_us", "-1\n", false},
-		"v1 in a container":   {v1, "cpu/cpu.cfs_quota_us", "100000\n", true},
-	} {
-		root := fstest.MapFS{
-			"proc/self/cgroup":           {Data: []byte(test.groups)},
-			"sys/fs/cgroup/" + test.file: {Data: []byte(test.limit)},
+// A limit that is set or lifted while the member runs takes effect, but does not cost a read for each chunk.
+func TestFollowsCPULimit(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := New(false)
+		g.hasProcessors = true
+		limited := false
+		g.cpuLimit.read = func() bool { return limited }
+		isLimited := func() bool { return g.usage() == usage{} }
+		if isLimited() {
+			t.Fatal("starts with a limit")
 		}
-		if got := hasCPULimit(root); got != test.want {
-			t.Errorf("%s: got %v", name, got)
+		for _, limited = range []bool{true, false} {
+			if isLimited() == limited {
+				t.Errorf("the limit was read again at once, and is %v", limited)
+			}
+			time.Sleep(cpuLimitInterval)
+			if isLimited() != limited {
+				t.Errorf("has not noticed that the limit is %v", limited)
+			}
 		}
-	}
+	})
 }
