@@ -185,14 +185,37 @@ const tooManyRequests = "the test sends too many requests for a verdict; explore
 
 const neverRepeated = "was never repeated"
 
+// isWeak reports whether a cause explains a failure badly or not at all. An old event does no harm to most programs.
+func isWeak(c diagnosis.Cause) bool {
+	return c.Rule == diagnosis.Unexplained || c.Rule == diagnosis.Replayed
+}
+
+// onlyErrorExplains reports whether a call has failed, and the traffic shows no real mistake. For example, a put times
+// out, the client repeats it, and the test fails because it counts errors.
+func (e evidence) onlyErrorExplains(best diagnosis.Cause) bool {
+	return isWeak(best) && e.any(diagnosis.Fact.Failed)
+}
+
+// mayBeNextTest reports whether a write only seems to be repeated. For example, a put loses its answer and its test
+// ends, and then the next test sends the same put.
+func (e evidence) mayBeNextTest(best diagnosis.Cause) bool {
+	return best.Rule == diagnosis.RepeatedWrite && !e.repeats()
+}
+
+// restoreExplains reports whether a watcher is blamed for a write that no longer exists. For example, a restore makes
+// a put fail and ends a watcher. The put is not repeated, so the test would fail even if the watcher started again.
+func (e evidence) restoreExplains(best diagnosis.Cause) bool {
+	return best.Rule == diagnosis.EndedWatch && e.undone()
+}
+
 // excuse returns the reason why a correct program might have failed in a run, or "".
 func (e evidence) excuse() string {
 	best := append(e.causes, diagnosis.Cause{})[0]
+	// For example, a get fails, and the client returns the error to its caller. Not every program has to retry.
 	unrepeated, gaveUp := find(e.causes, diagnosis.GaveUp)
 	lost, _ := find(e.causes, diagnosis.LostLease)
 	delayed, expiry := e.suffers(verbs.Late, faults.Blocked), e.plain.label(diagnosis.Fact{Kind: diagnosis.Expired})
-	// An old event is a weak explanation, because it does no harm to most programs.
-	doubtful := best.Rule == diagnosis.Unexplained || best.Rule == diagnosis.Replayed
+	doubtful := isWeak(best)
 	switch {
 	case e.suffers(faults.Full):
 		return "the command reports a failure while the cluster is full"
@@ -201,8 +224,7 @@ func (e evidence) excuse() string {
 	case gaveUp && e.waited(unrepeated) > inVain:
 		return fmt.Sprintf("the %s failed, and %s, although the test went on for more than %v",
 			unrepeated.Subject, neverRepeated, inVain)
-	case gaveUp, doubtful && e.any(diagnosis.Fact.Failed), best.Rule == diagnosis.RepeatedWrite && !e.repeats(),
-		best.Rule == diagnosis.EndedWatch && e.undone():
+	case gaveUp, e.onlyErrorExplains(best), e.mayBeNextTest(best), e.restoreExplains(best):
 		return "the test fails after its client has received an error"
 	case best.Rule == diagnosis.EndedWatch && best.Doubt != "":
 		return best.Doubt
