@@ -27,8 +27,9 @@ type Inspect struct {
 	width int
 	// framed is set once Frame has drawn to the terminal.
 	framed bool
-	// connection has the flags for the commands in hints. Keys and values stay as they are.
-	connection cmdline.Connection
+	// connection has the flags for the commands in hints. Keys and values stay as they are. It is a pointer,
+	// because callers may compare an Inspect.
+	connection *cmdline.Connection
 }
 
 // NewInspect returns a printer for a format: json, simple or table. The last two are the same.
@@ -37,13 +38,14 @@ func NewInspect(format string, out io.Writer) (*Inspect, error) {
 	case "simple", "table", "json":
 		return &Inspect{
 			out: textOutput(format, out), terminal: out, json: format == "json", width: window.Columns(out),
+			connection: new(cmdline.Connection),
 		}, nil
 	}
 	return nil, notSupported(format)
 }
 
 // Repeat adds the flags of a connection to the commands in all later hints.
-func (p *Inspect) Repeat(c cmdline.Connection) { p.connection = c }
+func (p *Inspect) Repeat(c cmdline.Connection) { p.connection = &c }
 
 // asJSON prints a message as one line if the format is JSON, and reports whether it is.
 func (p *Inspect) asJSON(message proto.Message) (bool, error) {
