@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"regexp"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/control"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
@@ -30,18 +31,23 @@ func (c *Cluster) whileRunning(ctx context.Context) (_ context.Context, cancel f
 
 // Do implements verbs.Cluster.
 func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, err error) {
+	answer, err := c.execute(ctx, command)
+	return answer.Text, err
+}
+
+func (c *Cluster) execute(ctx context.Context, command verbs.Command) (answer engine.Answer, err error) {
 	if err = context.Cause(c.life); err == nil && c.config.Allow != nil {
 		err = c.config.Allow(command)
 	}
 	if err != nil {
-		return "", err
+		return engine.Answer{}, err
 	}
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
-	if said, err = c.members.do(ctx, command); errors.Is(err, context.Canceled) {
+	if answer, err = c.members.do(ctx, command); errors.Is(err, context.Canceled) {
 		err = cmp.Or(context.Cause(c.life), err)
 	}
-	return said, err
+	return answer, err
 }
 
 // Status implements verbs.Cluster.
@@ -113,40 +119,44 @@ func (c *Cluster) Execute(ctx context.Context, words []string, caller Caller) (s
 
 // answer executes and prints one command of a line.
 func (c *Cluster) answer(ctx context.Context, command verbs.Command, caller Caller) (said string, err error) {
-	command.Typed = caller.Origin != InShell || command.Verb != "start" && command.Verb != "restart"
+	command.Typed = caller.Origin != InShell || !startsMember(command)
 	command.Dir = caller.Dir
 	isReported := func() bool { return false }
 	if c.config.ExpectReport != nil && command.By == 0 && slices.Contains(history.ReportedVerbs, command.Verb) {
 		isReported = c.config.ExpectReport(command.Verb)
 	}
+	var answer engine.Answer
 	if command.Verb == "status" && caller.Terminal {
-		said, err = c.members.table(ctx, humanize.IBytes)
+		answer.Text, err = c.members.table(ctx, humanize.IBytes)
 	} else {
-		said, err = c.Do(ctx, command)
+		answer, err = c.execute(ctx, command)
 	}
 	onlyInforms := command.Verb == "status" || command.Verb == "timeline"
 	if err == nil && (caller.Origin == AtPrompt || !onlyInforms) && !isReported() {
-		c.members.show(command, said)
+		c.members.show(command, answer)
 	}
-	return said, err
+	return answer.Text, err
 }
 
 func (c *Cluster) namesStranger(command verbs.Command) bool {
 	return command.Member > 0 && !slices.ContainsFunc(c.List(), func(m Member) bool { return m.Number == command.Member })
 }
 
-var (
-	fault = regexp.MustCompile(`^m(\d+) (was killed|has stopped|is paused|is cut off from the others)$`)
-	hints = map[string]string{
-		"kill": "Type $1 to start it again.", "stop": "Type $1 to start it again.",
-		"pause": "Type resume $1 to let it continue.", "cut": "Type join $1 to reconnect it.",
-	}
-)
+func startsMember(command verbs.Command) bool {
+	return command.Verb == "start" || command.Verb == "restart"
+}
+
+// hints has, for each verb that causes a fault, how to undo it.
+var hints = map[string]string{
+	"kill": "Type %d to start it again.", "stop": "Type %d to start it again.",
+	"pause": "Type resume %d to let it continue.", "cut": "Type join %d to reconnect it.",
+}
 
 // withHint adds to the answer of a command how to undo it, if it has caused a fault.
-func (c *Cluster) withHint(command verbs.Command, said string) string {
-	if !fault.MatchString(said) {
-		return said
+func (c *Cluster) withHint(command verbs.Command, answer engine.Answer) string {
+	hint, isFault := hints[command.Verb]
+	if !isFault {
+		return answer.Text
 	}
-	return c.config.Palette.Bold(fault.ReplaceAllString(said, "$0. "+hints[command.Verb]))
+	return c.config.Palette.Bold(answer.Text + ". " + fmt.Sprintf(hint, answer.Member))
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -158,21 +157,23 @@ func (p *processes) limitStart() {
 	}
 }
 
-func (p *processes) do(ctx context.Context, command verbs.Command) (said string, err error) {
+func (p *processes) do(ctx context.Context, command verbs.Command) (answer engine.Answer, err error) {
 	switch command.Verb {
 	case "status":
-		return p.table(ctx, humanize.Bytes)
+		answer.Text, err = p.table(ctx, humanize.Bytes)
+		return answer, err
 	case "start":
 		if err := p.adoptSpare(command.Member); err != nil {
-			return "", err
+			return answer, err
 		}
 	case "add", "promote", "remove":
 		defer p.recordDropped(p.List())
 		if p.config.formsItself() {
-			return p.changeVoters(ctx, command)
+			answer.Text, err = p.changeVoters(ctx, command)
+			return answer, err
 		}
 	}
-	return p.engine.Do(ctx, command)
+	return engine.Execute(ctx, p.engine, command)
 }
 
 func (p *processes) table(ctx context.Context, size func(uint64) string) (said string, err error) {
@@ -200,10 +201,12 @@ func (p *processes) states(context.Context) (members []control.Member, _ error) 
 func (p *processes) console() control.Cluster { return p.Cluster }
 
 // show prints the answer to a command, and how to undo a fault.
-func (p *processes) show(command verbs.Command, said string) {
-	if !strings.HasSuffix(said, " serves clients") { // onServing prints this, with the address
-		p.say("%s", p.withHint(command, said))
+func (p *processes) show(command verbs.Command, answer engine.Answer) {
+	awaitsStart := startsMember(command) && !command.Typed
+	if awaitsStart && p.find(answer.Member).healthy.Load() {
+		return // onServing has printed the same, with the address
 	}
+	p.say("%s", p.withHint(command, answer))
 }
 
 func (p *processes) close() error {

@@ -81,13 +81,13 @@ func (c *Cluster) Events(ctx context.Context, after int) (*engine.Recording, err
 // virtualMembers is the memberSet in virtual time.
 type virtualMembers struct{ *Cluster }
 
-func (v virtualMembers) do(ctx context.Context, command verbs.Command) (string, error) {
-	if command.Verb == "start" || command.Verb == "restart" {
+func (v virtualMembers) do(ctx context.Context, command verbs.Command) (engine.Answer, error) {
+	if startsMember(command) {
 		if _, err := v.ownConfig(command.Member); err != nil {
-			return "", verbs.Conflict("%s does not start: %v", nameOf(command.Member), err)
+			return engine.Answer{}, verbs.Conflict("%s does not start: %v", nameOf(command.Member), err)
 		}
 	}
-	return v.engine.Do(ctx, command)
+	return engine.Execute(ctx, v.engine, command)
 }
 
 func (v virtualMembers) states(ctx context.Context) (members []control.Member, err error) {
@@ -103,11 +103,11 @@ func (v virtualMembers) table(ctx context.Context, size func(uint64) string) (st
 	return engine.Table(status, size), err
 }
 
-func (v virtualMembers) show(command verbs.Command, said string) {
+func (v virtualMembers) show(command verbs.Command, answer engine.Answer) {
 	if v.config.Engine.Report != nil { // a user is watching
-		said = v.withHint(command, said)
+		answer.Text = v.withHint(command, answer)
 	}
-	v.say("%s", said)
+	v.say("%s", answer.Text)
 }
 
 func (v virtualMembers) console() control.Cluster { return v }
