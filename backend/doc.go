@@ -94,6 +94,9 @@
 // A compaction deletes old revisions through BackgroundPiece. The committer adds these deletions to its next
 // transaction. They free pages for later writes, but do not make the file smaller.
 //
+// bbolt writes a leaf again if it loses a single key, so the cost of a chunk is the pages that it rewrites.
+// compaction.go limits these.
+//
 // # Defragmentation
 //
 // First, Defrag copies the file in chunks, each in a short read transaction of its own. Meanwhile a
@@ -145,6 +148,30 @@
 //
 // Defragmentations, snapshots, hashes and the Census work in chunks whose size and frequency
 // package pace controls. None of them holds a lock that a request needs.
+//
+// # Pages that bbolt does not write
+//
+// Every commit goes through bbolt. But package boltfile also writes pages in bbolt's format:
+//
+//   - The revisions of a new file. They arrive in order, so each page is written once. The file has only leaves that
+//     bbolt does not split when they lose a key. Denser ones are possible, but the next compaction would make such a
+//     file much larger.
+//   - The free list and its meta page, before bbolt opens a file. bbolt would otherwise trust a damaged list, or read
+//     the whole file again to build one.
+//
+// bbolt remains the reference. Before a copy replaces the database, bbolt reads every pair from it. The tests of
+// boltfile write files of many shapes, run bbolt's own checker on them, and let bbolt delete keys anywhere. Those in
+// tests/e2e/interop give our files to etcd and its tools.
+//
+// # A file that is larger than memory
+//
+// Only the index of package mvcc has to be in memory. Three mechanisms keep the disk from limiting the size of the
+// file:
+//
+//   - A start after a clean stop does not read a file of [LargeBytes] or more. The stop stores the free pages and a
+//     seal, and the revisions are checked in the background; see package trust.
+//   - Long scans read the file in its own order, and not in that of the keys; see boltfile.Prefetcher.
+//   - A read waits for the disk without occupying a processor; see dbfile.ColdReads.
 //
 // # Lock order
 //

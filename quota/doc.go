@@ -9,7 +9,8 @@
 //     database, until the alarm is disarmed by an operator or by automatic maintenance.
 //
 // The apply path therefore never depends on the size of a member's file. It reads only [Alarms],
-// which is part of the replicated state.
+// which is part of the replicated state. Files differ, so some members would otherwise apply an entry
+// that others refuse.
 //
 // For example, a member with a quota of 16 MiB and a database of 15.9 MiB receives a put of 1 MiB:
 //

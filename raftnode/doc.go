@@ -24,6 +24,9 @@
 // the applier (to restore a snapshot), the applier waits for the loop (to switch configurations), and the loop waits for no other
 // goroutine. The documentation of Node lists them.
 //
+// A shipment is one message in which a member passes proposals to the leader, which may be itself. A handover is always
+// a transfer of leadership.
+//
 // # The stages
 //
 // The loop, the appender, the applier and the commits of the database run side by side. Any of them may stall for any
@@ -122,4 +125,15 @@
 // A member that lacks entries which are no longer in memory receives them from the WAL (feed.go). If that is impossible, or the state is
 // smaller, it receives the whole state: StateMachine.Snapshot pins the state, the transport streams it, and InstallSnapshot on the
 // receiving member puts it in place.
+//
+// # The first election
+//
+// A cluster that starts does not wait for an election timeout. Once all voters are connected and none knows a leader,
+// the one with the newest log campaigns (opening.go).
+//
+// # Members of etcd
+//
+// The transport first tries its own protocol, in which entries cannot block heartbeats, an interrupted state transfer
+// continues, and calls between members share the connection. With a member of etcd, it speaks etcd's protocol instead
+// (package etcdpeer). The log must then be plain: it contains only entries that etcd understands (plain.go).
 package raftnode

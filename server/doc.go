@@ -1,12 +1,22 @@
 // Package server assembles a member from its parts, and shuts it down. Nearly all behavior is in the packages below it.
 //
-// # Wings
+// # Layers
 //
-// The packages form five wings: base, state, cluster, maintenance and api. A package may import its own wing and the
-// earlier ones, and never a later one. tests/internal/tidy states these rules, and enforces them.
+// A package may import its own layer and those below it. tests/internal/tidy enforces this.
 //
-// The base knows nothing about the data. The state is what the log changes, as one member has applied it. The cluster wing determines who the
-// members are, and maintenance keeps their databases healthy. The api wing faces clients, peers and monitoring.
+//	api           faces clients, peers and monitoring
+//	              ports: listen, endpoints; gRPC: grpcserver, grpcconn, rpc, services, serving, nospace, like;
+//	              HTTP: gateway, httpapi, console; observers feeds the metrics
+//	maintenance   keeps the databases healthy
+//	              maintenance, maintainer, upkeep, forecast, advice, backups, restore, healing, rebuild, etcdmembers
+//	cluster       determines who the members are
+//	              a start: lifetime, boot, discovery, joining, lineage, statefulset, selfcheck;
+//	              between members: membership, peers, integrity, witness
+//	state         is what the log changes, as one member has applied it
+//	              proposal, apply, replica, auth, member, schedule, room, autocompact, usersfile, inspect, digest,
+//	              contract
+//	base          knows nothing about the data
+//	              config, policy, rule, window, tlsconfig, portuse, budget, metrics, logtext, tracing, otlp
 //
 // # A start
 //

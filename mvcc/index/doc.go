@@ -27,6 +27,8 @@
 // older ones, 16 bytes each, are behind one pointer. A key that was put once takes one object of 48 bytes, its
 // name, and a slot in a leaf of the tree.
 //
+// The tree holds leaves of up to 128 keys, and not single keys. Each leaf caches its number of keys, for counts.
+//
 // # Sizes
 //
 // Each change also has its size in the database. A ledger adds these sizes up with every write (ledger.go). So the

@@ -13,6 +13,8 @@
 // When a member applies the command, it replaces its database with the staged file, and the cluster continues at revision 1002.
 // server/apply/restore.go describes how the revisions are chosen.
 //
+// A member that has missed the command gets a state transfer, because the others no longer have the staged file.
+//
 // Until the command is proposed, nothing has changed for clients. If the restore fails or is cancelled before that, the staged files are
 // removed. After that, the restore cannot be cancelled. But if the leader closes the task as abandoned before the
 // command is in the log, apply refuses the command.

@@ -20,6 +20,13 @@
 //
 // In this package, "gRPC" means the server on which the services run, server/internal/grpcserver.
 //
+// # The revision in a header
+//
+// For a command, this is the revision at which the command was applied. For a read, it is the store's revision just
+// before the data was read, so a client that watches from this revision on misses no change. For events and progress
+// notifications of a watch, it is a revision up to which the client has received all events, so the client can continue
+// after it. etcd's grpc-proxy relies on this.
+//
 // # Dependencies and errors
 //
 // The package has no state except for open streams, and stores nothing. It declares its dependencies as small interfaces in

@@ -13,4 +13,8 @@
 // For example, the directory of m2 is restored from last week's backup. When m2 starts, m1 opens a stream to it. The first message on this
 // stream says that the log of m2 has reached index 5000. But the log of m2 ends at index 3000, so m2 stops before it votes or acknowledges
 // anything.
+//
+// A member that has lost its log must not vote under its old ID, because it may have acknowledged writes that it no
+// longer has. With --rebuild-from-peers, it is readmitted: package membership removes it, and adds it under a new ID.
+// Package lineage has the rules for who belongs to a cluster.
 package selfcheck

@@ -1,6 +1,14 @@
 // Package trust decides how far the data in a database file can be trusted. One State has all that is known about
 // it. The backend reports what it sees, and chooses the time for checks.
 //
+// bbolt has no checksums for its data, and the format must stay etcd's. So they are kept outside of the file:
+//
+//	for                 while the member runs                 after a clean stop
+//	each change         a table in mvcc/internal/checksums    in index.checkpoint
+//	the small buckets   one sum, which each commit updates    in the seal, db.seal
+//
+// Checksums cannot show that a member has applied something wrongly. For that, server/integrity compares the members.
+//
 // # What is checked, and when
 //
 // "Pages" is the structure of bbolt's trees. "Small buckets" are all buckets except Key, and "changes" are the pairs in

@@ -1,6 +1,11 @@
 // Package grpcserver serves gRPC over HTTP/2. It takes the same services, interceptors and codecs as the server of grpc-go, but needs
 // much less processor time for a call, and decides itself when a client may send and when memory is released.
 //
+// The server of grpc-go passes each call through several goroutines, and lets clients send before there is memory for
+// their requests. grpc-go still provides the generated services, codecs, credentials and status codes, all clients, and
+// the server for the other members. With TLS, this server also answers the HTTP requests that proxies send on its
+// connections (http.go).
+//
 // # A worked example
 //
 // A client sends two puts at about the same time. Both arrive in one read, and both responses leave in one write:

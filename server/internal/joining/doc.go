@@ -10,9 +10,15 @@
 //	m1  asks 10.0.0.4:2380 to check that the other members will reach m4 there: the answer must come from process K7Q…
 //	m1                     Your ID is 8211…, and these are the members.
 //
+// m4 is added as a learner, a standby that serves clients like a follower. server/maintenance/members.go promotes
+// learners and replaces lost voters. Package lineage has the rules for who may join.
+//
 // If no machine has data, they found a cluster together; founding.go explains how.
 //
 // Members also use these questions to find each other after their addresses have changed; see Member.FollowAddresses.
+//
+// Members call the other machines in the list, too (strangers.go). On Kubernetes, package statefulset supplies this
+// list.
 //
 // With --join-token-file, each question and each answer proves that its sender knows the secret in this file; see Secret.
 package joining

@@ -16,6 +16,27 @@
 //
 // The lineage is stored in a file of each member, and not in the replicated state. Programs that do not know it could not keep it there.
 //
+// # Who belongs to a cluster
+//
+// Addresses are reused, disks are copied, and flags are forgotten. So members trust IDs and majorities, and never an
+// address or the word of one peer. tests/models/members.pml is a model of the four rules:
+//
+//  1. Only a member's own majority can remove it. "You were removed" from a peer only starts an inquiry
+//     (server/selfcheck/removal.go). A member that has lost its log also waits for such a majority before it sets its
+//     data aside (server/boot/give_up.go).
+//  2. Every call between members names the cluster and the member that it is meant for
+//     (raftnode/transport/addressee.go). So a machine that gets the address of a lost voter does not count as this
+//     voter.
+//  3. Forcing makes a new cluster, and so does a restore, or a copy that runs elsewhere. Rule 2 keeps their lineages
+//     apart. A new flag for forcing acts whenever the majority is lost, and always on a copy, which then never calls
+//     its original. A forgotten one acts only if the others cannot form a majority; see [Decide]. A member that starts
+//     beside a forced successor is held: it takes no part in raft, and only a new flag can force it
+//     (server/selfcheck/successor.go). Two clusters that meet are rivals, and both report the split brain
+//     (server/internal/joining/rivals.go).
+//  4. Joining needs the consent of both sides. A member admits machines only if it was started with --join, or if the
+//     policy wants a number of voters. A machine joins a member in its own list, or a caller with the same list and the
+//     same secret (server/internal/joining/founding_decide.go).
+//
 // # Limits
 //
 // A split brain remains possible in these cases:

@@ -12,7 +12,8 @@ import (
 
 var (
 	makeTarget = regexp.MustCompile("(?m)(?:^|`|\\$ |^    )make ([a-z-]+)")
-	sourcePath = regexp.MustCompile("(?:`|[` ]\\./)((?:backend|cmd|mvcc|packaging|proto|quota|raftnode|server|snapshot|tests)/[\\w./-]*\\w)")
+	sourcePath = regexp.MustCompile("(?:`|[` ]\\./)" +
+		`((?:backend|cmd|internal|mvcc|packaging|proto|quota|raftnode|server|snapshot|tests)/[\w./-]*\w)`)
 )
 
 // TestPaths checks that the targets of make and the folders of the source code that the pages name exist.
@@ -22,7 +23,12 @@ func TestPaths(t *testing.T) {
 		t.Fatal(err)
 	}
 	targets, paths := 0, 0
-	for _, p := range readPages(t) {
+	architecture, err := os.ReadFile(filepath.Join(proc.Root(t), "ARCHITECTURE.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	overview := page{"ARCHITECTURE", "ARCHITECTURE.md", strings.Split(string(architecture), "\n")}
+	for _, p := range append(readPages(t), overview) {
 		text := strings.Join(p.lines, "\n")
 		for _, m := range makeTarget.FindAllStringSubmatch(text, -1) {
 			targets++

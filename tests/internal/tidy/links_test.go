@@ -73,8 +73,9 @@ func TestLinks(t *testing.T) {
 // links, so a section that moves leaves an <a id="..."> behind, next to a link to its new place.
 func TestReleasedLinks(t *testing.T) {
 	for page, released := range map[string][]string{
-		"backups":       {"failed-backups", "would-a-restore-work"},
-		"compatibility": {"differences-in-behavior"},
+		"../ARCHITECTURE": {"a-put", "on-disk", "rules", "terms"},
+		"backups":         {"failed-backups", "would-a-restore-work"},
+		"compatibility":   {"differences-in-behavior"},
 		"maintenance": {
 			"a-member-whose-data-differs", "maintenance-under-load", "members-that-were-down", "pause-maintenance",
 			"results-and-events", "status", "when-a-disk-hangs", "when-the-database-is-full", "why-maintenance-waits",
