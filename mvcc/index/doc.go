@@ -2,7 +2,7 @@
 // in the database, stored by revision, and the index tells which revision to read.
 //
 // A key's history is a list of changes in the order of their revisions. A put of a key that does not exist starts a new
-// generation, whose versions count from 1 again. After
+// generation, whose versions count from 1 again. It ends with a tombstone, the record of a deletion. After
 //
 //	put a      // revision 2
 //	put a      // revision 5
