@@ -59,7 +59,7 @@ func exercises() []exercise {
 		name:      "04-torn-write",
 		pkg:       "raftnode/wal",
 		functions: []string{"(*decoder).judge"},
-		uses:      []string{"torn", "frame", "(*decoder).laterMark", "hasZeroSector", "allZero", "corrupt"},
+		uses:      []string{"torn", "tornAt", "frame", "(*decoder).laterMark", "hasZeroSector", "allZero", "corrupt"},
 		properties: []property{
 			{promise: "a log that ends anywhere opens with everything before that point", test: "TestEveryPrefix"},
 			{promise: "a changed bit in synced data is reported, never repaired", test: "TestEveryFlip"},
