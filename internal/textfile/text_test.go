@@ -56,6 +56,11 @@ func TestAliasesInLargeFiles(t *testing.T) {
 	if _, err := ParseYAML(shared, strings.ToLower); err != nil {
 		t.Errorf("many uses of a short list: %v", err)
 	}
+	prefixes := strings.Repeat("/registry/apps.example.com/deployments/a/,", 80)
+	user := "- {name: operator-000, password-file: /etc/upkeep/passwords/operator-000, read: *a}\n"
+	if _, err := ParseYAML("a: &a ["+prefixes+"]\nb:\n"+strings.Repeat(user, 500), strings.ToLower); err != nil {
+		t.Errorf("many uses of a long list: %v", err)
+	}
 }
 
 func TestReadHasALimit(t *testing.T) {
