@@ -55,18 +55,17 @@ func (r *repositories) checkUnused(ctx context.Context, location string) error {
 }
 
 // vacate moves the backups of this run out of their repositories. No member may be running.
-func (r *repositories) vacate(ctx context.Context) error {
+//
+// A test may leave its repository unusable, which must not keep the next one from starting. The backups then stay until
+// a later call, and a member that uses the location reports that its own ones fail.
+func (r *repositories) vacate(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for location, own := range r.own {
-		if !own {
-			continue
-		}
-		if err := r.vacateLocked(ctx, location); err != nil {
-			return fmt.Errorf("moving the backups of the last cluster out of %s: %w", location, err)
+		if own {
+			_ = r.vacateLocked(ctx, location) // see above
 		}
 	}
-	return nil
 }
 
 func (r *repositories) vacateLocked(ctx context.Context, location string) error {

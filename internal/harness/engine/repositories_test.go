@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -81,4 +82,19 @@ func TestResetOfKeptDataWaitsUntilTheBackupsAreMoved(t *testing.T) {
 	Do(t, c, "reset")
 	Do(t, c, "advance 2m")
 	backupsIn(t, repository)
+}
+
+// A test of failing backups may leave its repository unusable.
+func TestResetDoesNotNeedTheRepository(t *testing.T) {
+	repository := filepath.Join(t.TempDir(), "backups")
+	c := startBackingUp(t, repository, false)
+	if err := errors.Join(os.Rename(repository, repository+"-away"), os.WriteFile(repository, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	Do(t, c, "reset")
+	if err := errors.Join(os.Remove(repository), os.Rename(repository+"-away", repository)); err != nil {
+		t.Fatal(err)
+	}
+	Do(t, c, "reset")
+	backupsIn(t, filepath.Join(repository, "before-reset-1"))
 }
