@@ -1,8 +1,10 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -21,6 +23,17 @@ func CheckRestored(ctx context.Context, path string) error {
 	return view(ctx, path, FileOptions{LockTimeout: time.Second}, func(f *backend.File) error {
 		if _, term := f.Applied(); term != restoredTerm { // the entries of leaders have higher terms
 			return notRestoredError{}
+		}
+		// A member that has started may have no such entry in its file yet. But it has removed the note of its restore,
+		// or has no keys. Only a snapshot of etcd is restored without a note.
+		bucket, start, end := schema.Key, []byte(nil), []byte(nil)
+		if f.Has(schema.Upkeep) {
+			bucket = schema.Upkeep
+			start, end = schema.KeyRange(schema.UpkeepRestoredFrom)
+		}
+		found := errors.New("found")
+		if err := f.Scan(bucket, start, end, func(_, _ []byte) error { return found }); !errors.Is(err, found) {
+			return cmp.Or[error](err, notRestoredError{})
 		}
 		return nil
 	})
