@@ -47,7 +47,8 @@ type trimmer struct {
 	// recordedBytes is the size of all entries that had ever been appended when the last snapshot record was begun.
 	recordedBytes uint64
 	// recording means that a snapshot record is being written. There is at most one at a time.
-	recording bool
+	recording  bool
+	unrecorded unrecorded
 
 	// needed is the index after which other members still need the log, as last computed by the leader. It is 0 (the whole log) before the
 	// first heartbeat, and math.MaxUint64 if no other member needs the log.
@@ -72,8 +73,9 @@ type trimmer struct {
 	stopsEtcd  *atomic.Uint64 // the higher of the two, for Node.StopsEtcd
 }
 
-// noteEntries records the indexes of new entries at which etcd might stop.
+// noteEntries counts new entries, and records the indexes of those at which etcd might stop.
 func (c *trimmer) noteEntries(ents []*raftpb.Entry) {
+	c.unrecorded.add(ents)
 	for _, e := range ents {
 		switch field := commandIn(e); {
 		case field >= firstOwnField:
@@ -90,6 +92,7 @@ func (c *trimmer) noteEntries(ents []*raftpb.Entry) {
 // written when the log has to be plain.
 func (c *trimmer) noteBareRecord(index uint64) {
 	c.recorded, c.lacksFile, c.lastChange = index, true, max(c.lastChange, index)
+	c.unrecorded.release(index)
 	c.stopsEtcd.Store(max(c.lastOwn, c.lastChange))
 }
 
@@ -179,7 +182,7 @@ func (c *trimmer) recordInterval() uint64 {
 func (c *trimmer) record(durable uint64) {
 	appended := c.store.appended()
 	due := durable >= c.recorded+c.cfg.SnapshotEntries ||
-		(durable > c.recorded && appended-c.recordedBytes >= c.recordInterval()) ||
+		(durable > c.recorded && (appended-c.recordedBytes >= c.recordInterval() || c.crowdsDisk())) ||
 		(durable >= c.barrier && c.barrier > c.recorded) ||
 		(durable >= c.lastChange && (c.lastChange > c.recorded || c.lacksFile) && c.cfg.plainLog())
 	if c.recording || !due {
@@ -285,6 +288,7 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState, onlyFile b
 			l.trimmer.recording = false
 			if err == nil && index >= l.trimmer.recorded {
 				l.trimmer.recorded, l.trimmer.lacksFile = index, false
+				l.trimmer.unrecorded.release(index)
 			}
 		})
 	})

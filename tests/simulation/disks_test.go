@@ -55,11 +55,12 @@ func (r *run) smallDisks(plan replay.Plan) *linearizability.History {
 	r.t.Logf("%d groups of %d values with %d bytes, one each %v", len(l.acknowledged), l.keys, l.valueBytes, l.interval)
 	r.sizeDisks(smallest)
 
-	for range 8 {
-		healthy := r.disturbOne()
-		for range groupsOnDisk / 4 {
+	for left := 2 * groupsOnDisk; left > 0; {
+		healthy, writes := r.disturbOne(), min(left, groupsOnDisk/10+r.rng.IntN(groupsOnDisk/2))
+		for range writes {
 			r.overwrite(l, oneOf(r.rng, healthy...))
 		}
+		left -= writes
 		r.quiet()
 	}
 	r.check()
