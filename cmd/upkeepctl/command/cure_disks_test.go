@@ -44,7 +44,8 @@ func (p *playedStory) checkLeftBehind() {
 		if m.Running() && m.Server().Revision() < revision {
 			status, _ := runAt(p.t, p.c, "maintenance status")
 			status = strings.Join(strings.Fields(status), " ")
-			if !strings.Contains(status, "the disk of "+m.Name) || strings.Contains(status, "Tolerates the loss") {
+			name := m.Server().Figures().Name
+			if !strings.Contains(status, "the disk of "+name) || strings.Contains(status, "Tolerates the loss") {
 				p.t.Errorf("%s cannot catch up, but the status is: %s", m.Name, status)
 			}
 		}

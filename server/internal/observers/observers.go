@@ -39,8 +39,8 @@ type Config struct {
 	Working func(kind string, working bool)
 	Event   func(raftnode.Event)
 	Grown   func(fileBytes int64) // called after each commit that enlarged the database file
-	// Quota returns the quota in bytes.
-	Quota func() int64
+	// Quota returns the quota, and DiskFree the free disk space, in bytes.
+	Quota, DiskFree func() int64
 }
 
 // Set contains the callbacks for all parts of one member.
@@ -98,7 +98,7 @@ func (o *Set) Committed(info backend.CommitInfo) {
 		Took: info.Duration, Write: info.Write, Rebalance: info.Rebalance, Spill: info.Spill,
 		Operations: info.Ops, Bytes: info.Bytes,
 	})
-	o.noteWrites()
+	o.noteWrites(info.Sizes.File)
 	if info.Sizes.File > o.committedBytes.Swap(info.Sizes.File) {
 		o.Grown(info.Sizes.File)
 	}
@@ -110,13 +110,13 @@ func (o *Set) Committed(info backend.CommitInfo) {
 }
 
 // noteWrites passes the writes of a commit to WriteRate. Those of the commit in which NOSPACE is raised still count.
-func (o *Set) noteWrites() {
+func (o *Set) noteWrites(fileBytes int64) {
 	alarms := o.alarms.Load()
 	refuses := alarms != nil && len(alarms.List(pb.AlarmType_NOSPACE)) > 0
 	if o.refused.Swap(refuses) {
 		o.WriteRate.Skip(o.Governor.Written())
 	} else {
-		o.WriteRate.Note(o.Governor.Written(), o.Quota())
+		o.WriteRate.Note(o.Governor.Written(), room.SmallerLimit(o.Quota(), fileBytes, o.DiskFree()))
 	}
 }
 

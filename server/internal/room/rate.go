@@ -35,7 +35,7 @@ func (r *WriteRate) Skip(written int64) {
 	r.mu.total = written
 }
 
-// Note records the size of all writes so far.
+// Note records the size of all writes so far. On a small disk, quota is the result of SmallerLimit.
 func (r *WriteRate) Note(written, quota int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
