@@ -19,6 +19,8 @@ import (
 type space struct {
 	full bool  // see Machine.FillDisk
 	left int64 // see Machine.LeaveOnDisk; 0 if it is not in effect
+	// leftIn is the only directory for which left is reported, or "" for all.
+	leftIn string
 	// size is shared by the files below the directory that root returns; see Machine.SizeDisk.
 	size int64
 	root func() string
@@ -37,7 +39,7 @@ func (d *disk) freeBytes(dir string) (int64, error) {
 	switch {
 	case s.full:
 		return 0, nil
-	case s.left > 0:
+	case s.left > 0 && (s.leftIn == "" || s.leftIn == dir):
 		return s.left, nil
 	case s.size > 0:
 		return max(0, s.size-usedBytes(s.root())), nil
