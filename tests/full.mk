@@ -1,8 +1,16 @@
 # The parts of the full run, for the Makefile. Each is a target full-NAME, which `make test-full PART=NAME` starts.
 # Split a part if it takes more than half an hour on two processors.
 
+# Each package of tests/e2e/interop is a part, such as interop-mixed, because a race with a live etcd can fail it.
+# PART=interop runs all of them, except those that have the parts kubernetes, browser and suite-*.
+INTEROP_DIRS  := $(sort $(patsubst tests/e2e/interop/%/,%,$(dir $(wildcard tests/e2e/interop/*/*_test.go))))
+INTEROP_PARTS := $(addprefix interop-,$(filter-out kubernetes console suites,$(INTEROP_DIRS)))
+$(foreach part,$(INTEROP_PARTS),$(eval $(part).packages = ./tests/e2e/$(subst interop-,interop/,$(part))))
+.PHONY: full-interop
+full-interop: $(addprefix full-,$(INTEROP_PARTS))
+
 # These parts run packages of tests in their long form. tests/longrun divides SECONDS among the random tests.
-LONG_PARTS  := code virtual race processes steps overload interop kubernetes browser course
+LONG_PARTS  := code virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
 FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) libraries dist laptop cross vet simulate fuzz prove-1 prove-2
 .PHONY: $(addprefix full-,$(FULL_PARTS))
@@ -15,8 +23,7 @@ overload.packages   = ./tests/e2e/overload
 kubernetes.packages = ./tests/e2e/interop/kubernetes
 browser.packages    = ./tests/e2e/interop/console
 course.packages     = ./cmd/upkeep/learn/... ./tests/e2e/manual
-# The last two parts take all other packages, so a new one needs no entry. The part dist runs tests/e2e/install.
-interop.packages    = $(call without,./tests/e2e/interop/...,$(kubernetes.packages) $(browser.packages))
+# This part takes all other packages, so a new one needs no entry. The part dist runs tests/e2e/install.
 processes.packages  = $(call without,$(E2E),./tests/e2e/interop/... ./tests/e2e/install \
 	$(steps.packages) $(overload.packages) $(course.packages))
 
