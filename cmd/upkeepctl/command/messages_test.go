@@ -22,7 +22,7 @@ func TestCommandsInMessages(t *testing.T) {
 		names = append(names, cmd.Name())
 	}
 	commands := regexp.MustCompile(cmdline.Pattern)
-	unmarked := regexp.MustCompile(`\bupkeepctl (--|%s|(` + strings.Join(names, "|") + `)\b)`)
+	unmarked := regexp.MustCompile("\\bupkeepctl (--|%s)|(\\bupkeepctl |[Rr]un `)(" + strings.Join(names, "|") + `)\b`)
 	found := 0
 	for _, dir := range []string{"backend", "cmd/upkeepctl", "mvcc", "quota", "raftnode", "server", "snapshot"} {
 		eachMessage(t, filepath.Join("../../..", dir), func(at token.Position, text string) {
@@ -34,7 +34,7 @@ func TestCommandsInMessages(t *testing.T) {
 				}
 			}
 			if unmarked.MatchString(commands.ReplaceAllString(text, "")) {
-				t.Errorf("%v: a command is not between backquotes, or not on one line: %s", at, text)
+				t.Errorf("%v: a command lacks its program or its backquotes: %s", at, text)
 			}
 		})
 	}

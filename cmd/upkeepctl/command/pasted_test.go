@@ -193,6 +193,7 @@ func TestEachOutputRepeatsTheFlags(t *testing.T) {
 		shell, endpoints := shellBesideACluster(t, c), "--endpoints="+c.Leader().ClientURL()
 		for _, words := range [][]string{
 			{"limit"}, {"maintenance", "pause"}, {"maintenance", "run", "defrag", "--cluster"},
+			{"restore", "--online", "--from", "backups"},
 			{"check", "perf", "--prefix", "a b"}, {"check", "datascale", "--prefix=-a"},
 		} {
 			c.Put("a b", "v")
