@@ -28,6 +28,8 @@ const (
 	snapshotBytes = 64 << 20
 	// recordRetry is the time between a failure to write a snapshot record and the next attempt. The most likely cause is a full disk.
 	recordRetry = 10 * time.Second
+	// crowdedRetry replaces recordRetry while further entries may have to wait for the record.
+	crowdedRetry = time.Second
 )
 
 // trimmer decides how much of the log is kept, in memory and on disk. It is a part of the loop.
@@ -47,7 +49,9 @@ type trimmer struct {
 	// recordedBytes is the size of all entries that had ever been appended when the last snapshot record was begun.
 	recordedBytes uint64
 	// recording means that a snapshot record is being written. There is at most one at a time.
-	recording  bool
+	recording bool
+	// failed is the time at which a snapshot record last could not be written.
+	failed     time.Time
 	unrecorded unrecorded
 
 	// needed is the index after which other members still need the log, as last computed by the leader. It is 0 (the whole log) before the
@@ -185,7 +189,11 @@ func (c *trimmer) record(durable uint64) {
 		(durable > c.recorded && (appended-c.recordedBytes >= c.recordInterval() || c.crowdsDisk())) ||
 		(durable >= c.barrier && c.barrier > c.recorded) ||
 		(durable >= c.lastChange && (c.lastChange > c.recorded || c.lacksFile) && c.cfg.plainLog())
-	if c.recording || !due {
+	retry := recordRetry
+	if c.crowdsDisk() {
+		retry = crowdedRetry
+	}
+	if c.recording || !due || time.Since(c.failed) < retry {
 		return
 	}
 	term, err := c.store.Term(durable)
@@ -276,7 +284,6 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState, onlyFile b
 		}
 		if err != nil {
 			r.log.Warn("cannot write the snapshot file; the log is kept until it can be written", zap.Error(err))
-			_ = routine.Sleep(r.senders.ctx, recordRetry) // ends early if the node stops
 		} else if !onlyFile {
 			synced := make(chan struct{})
 			r.appends.put(appendJob{synced: synced, record: &walpb.Snapshot{
@@ -286,7 +293,9 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState, onlyFile b
 		}
 		r.loop.calls.put(func(l *loop) {
 			l.trimmer.recording = false
-			if err == nil && index >= l.trimmer.recorded {
+			if err != nil {
+				l.trimmer.failed = time.Now()
+			} else if index >= l.trimmer.recorded {
 				l.trimmer.recorded, l.trimmer.lacksFile = index, false
 				l.trimmer.unrecorded.release(index)
 			}
