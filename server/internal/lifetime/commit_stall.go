@@ -11,7 +11,7 @@ import (
 )
 
 // CommitStall is like LogStall, for a commit of the database that hangs or keeps failing. No client waits for a commit,
-// so the member serves, and passes its health checks, until its batches are full.
+// so the member serves, and passes its health checks, until its batches are full, or its WAL crowds a small disk.
 type CommitStall struct {
 	Backend *backend.Backend
 	Limit   time.Duration // the timeout of requests
@@ -33,9 +33,9 @@ func (s CommitStall) Err() error {
 }
 
 // Blocked returns an error while a stall keeps the member from applying entries. Health checks show it to anyone, so it
-// omits the cause, which may name a file.
-func (s CommitStall) Blocked() error {
-	if waited := s.For(); waited > 0 && s.Backend.BatchesFull() {
+// omits the cause, which may name a file. awaitsRecord is the result of raftnode.Node.AwaitsRecord.
+func (s CommitStall) Blocked(awaitsRecord bool) error {
+	if waited := s.For(); waited > 0 && (awaitsRecord || s.Backend.BatchesFull()) {
 		return fmt.Errorf("this member cannot apply entries, because its database has not committed for %v",
 			waited.Round(time.Second))
 	}
