@@ -16,6 +16,11 @@ var (
 	words    = regexp.MustCompile(`(?:'[^']*'|\\.|\S)+`)
 )
 
+// To returns a connection to other endpoints, with the same certificates and user.
+func (c Connection) To(endpoints []string) Connection {
+	return c.complete([]string{Word("--endpoints=" + strings.Join(endpoints, ","))})
+}
+
 // Complete adds the flags to each command in a text that connects to a cluster. The flags that a command has already
 // take precedence, so a second call changes nothing.
 func (c Connection) Complete(text string) string {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
@@ -40,9 +39,7 @@ each member. docs/changing-over.md describes the steps.`,
 			return err
 		}
 		obstacles := found.obstacles()
-		planned := append(cmdline.Connection{cmdline.Word("--endpoints=" + strings.Join(endpoints, ","))},
-			a.connection...)
-		fmt.Fprint(planned.Writer(a.out), found.steps(), list("Warnings:", found.warnings()),
+		fmt.Fprint(a.connection.To(endpoints).Writer(a.out), found.steps(), list("Warnings:", found.warnings()),
 			list("Fix these problems first:", obstacles))
 		if len(obstacles) > 0 {
 			return fail(exitError, errors.New("the cluster is not ready for the next step"))

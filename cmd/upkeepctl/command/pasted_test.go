@@ -210,3 +210,21 @@ func TestEachOutputRepeatsTheFlags(t *testing.T) {
 		}
 	})
 }
+
+// The commands in a plan go to the planned cluster only, although an alias may have put other endpoints in the line.
+func TestAdoptRepeatsThePlannedEndpoints(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t, cluster.Members(1))
+		shell, planned := &network{t: t, host: c.Network().Host("127.0.9.9")}, c.Leader().ClientURL()
+		if code, _, errOut := shell.run("downgrade enable 3.6 --endpoints", planned); code != exitOK {
+			t.Fatal(errOut)
+		}
+		want := "`upkeepctl downgrade cancel --endpoints=" + planned + " --dial-timeout=3s`"
+		for _, other := range []string{"--endpoints=other:1", "--discovery-srv=other"} {
+			_, out, errOut := shell.run("adopt --dial-timeout=3s --plan", planned, other)
+			if !strings.Contains(out, want) {
+				t.Errorf("with %s: %s%s", other, out, errOut)
+			}
+		}
+	})
+}
