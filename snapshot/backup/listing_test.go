@@ -102,6 +102,8 @@ type listsOnly struct {
 	reads atomic.Int64
 }
 
+func (s *listsOnly) Location() string { return "a store that is down" }
+
 func (s *listsOnly) List(context.Context) (objects []backup.ObjectInfo, err error) {
 	for n := range 2016 {
 		objects = append(objects, backup.ObjectInfo{Name: fmt.Sprintf("20260101T000000Z-full-7-%010d.json", n)})

@@ -22,7 +22,9 @@ func TestPolicyByOperator(t *testing.T) {
 		t.Helper()
 		out, _ := exec.Command(ctl, append([]string{"--endpoints", m.ClientURL, "maintenance", "policy"}, args...)...).CombinedOutput()
 		for line := range strings.Lines(string(out)) {
-			if len(line) > 81 && !strings.Contains(line, backups) && !strings.HasPrefix(line, "Error:") && !strings.Contains(line, " ^ ") {
+			isCommand := strings.HasPrefix(line, "`upkeepctl ") // it could not be pasted if it were wrapped
+			isError := strings.HasPrefix(line, "Error:") || strings.Contains(line, " ^ ")
+			if len(line) > 81 && !strings.Contains(line, backups) && !isCommand && !isError {
 				t.Errorf("%v: a line is wider than 80 columns: %q", args, line)
 			}
 		}
