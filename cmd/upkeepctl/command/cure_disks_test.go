@@ -32,6 +32,18 @@ func (p *playedStory) sizeDisks() {
 	time.Sleep(2 * time.Second) // the members have started on the real disk, and measure it once a second
 }
 
+// checkDeletionMakesRoom follows the warning that the data outgrows the disk, which has no command to paste, and
+// promises nothing about the history. A quarter of the disk must then be free for new data.
+func (p *playedStory) checkDeletionMakesRoom() {
+	p.try("delete")
+	p.try("compact")
+	for range writesPerQuota / 4 {
+		if !p.write("import") {
+			p.t.Fatal("the deletion has made no room")
+		}
+	}
+}
+
 // checkLeftBehind ends a story with disks. The content takes more than a quarter of a disk, so the others may have
 // continued without a member. The status must name such a member, and more space must let it catch up.
 func (p *playedStory) checkLeftBehind() {
