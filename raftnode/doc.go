@@ -120,8 +120,8 @@
 //
 //   - In memory, the last CatchUpEntries of the durable entries are kept for slow followers. If all members have them, only a few are kept.
 //   - In the WAL, a snapshot record is written every SnapshotEntries entries, and the segments before it are removed. Segments with
-//     entries that another member lacks are kept, as long as they are not much larger than the state. On a small disk, records are
-//     more frequent, and a follower waits for them before it accepts more entries (unrecorded.go).
+//     entries that another member lacks are kept, as long as they are not much larger than the state. On a small disk,
+//     records are more frequent, and a follower waits for them before it accepts more entries (unrecorded.go).
 //
 // A member that lacks entries which are no longer in memory receives them from the WAL (feed.go). If that is impossible, or the state is
 // smaller, it receives the whole state: StateMachine.Snapshot pins the state, the transport streams it, and InstallSnapshot on the

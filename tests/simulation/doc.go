@@ -3,11 +3,12 @@
 //
 // # Swarms
 //
-// About a third of the seeds are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
-// linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
-// time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
-// serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
-// are mistakes of an operator, such as starting a copied disk (mistakes_test.go). Some swarms are started with --join.
+// A third of the seeds are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of
+// package linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work
+// takes time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the
+// others serve clients and complete maintenance (progress_test.go). Others damage the files of a member
+// (files_test.go), or are mistakes of an operator, such as starting a copied disk (mistakes_test.go). Some swarms are
+// started with --join.
 //
 // # Stalls
 //
