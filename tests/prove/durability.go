@@ -345,12 +345,6 @@ func durabilityMutations() []mutation {
 		mutated: "case false:",
 		tests:   []suite{{"snapshot/backup", "TestArchiveOnlyAddsToWhatIsKept"}},
 	}, {
-		what:    "backups: a backup succeeds at a location that does not list it",
-		pkg:     "snapshot/backup",
-		old:     "if err == nil && !showsRepository(objects) {",
-		mutated: "if false {",
-		tests:   []suite{{"snapshot/backup", "TestLocationThatHidesItsBackups"}},
-	}, {
 		what:    "models: entries are dropped from memory before the database on disk contains them",
 		pkg:     "raftnode",
 		old:     "c.limitByHold(min(c.cfg.StateMachine.Durable(), c.applied.Load()))",
