@@ -79,6 +79,7 @@ func (r *run) sizeDisks(smallest int64) {
 		r.t.Logf("the disk of %s has %d MiB", m.Name, size>>20)
 		m.SizeDisk(size)
 	}
+	time.Sleep(12 * time.Second) // the members have started on the real disk, and the leader remembers its size
 }
 
 // disturbOne may give one member a fault that lasts until quiet. It returns the members without a fault.
