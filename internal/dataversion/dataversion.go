@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 )
 
 const (
@@ -78,10 +78,9 @@ func (n *TooNew) Remedy(dataDir, walDir string) string {
 	if Older(Convertible, n.version) {
 		return "use a newer version of Upkeep, or the program that wrote the data"
 	}
-	flags := "--data-dir " + shellword.Quote(dataDir)
+	flags := []string{"--data-dir", dataDir}
 	if walDir != "" {
-		flags += " --wal-dir " + shellword.Quote(walDir)
+		flags = append(flags, "--wal-dir", walDir)
 	}
-	return fmt.Sprintf("convert the directory with `upkeepctl migrate %s`, and likewise that of each other member",
-		flags)
+	return "convert the directory with " + cmdline.Ctl("migrate", flags...) + ", and likewise that of each other member"
 }
