@@ -185,7 +185,7 @@ func hangDisk(t *testing.T, c *cluster.Cluster) {
 func fillDisk(_ *testing.T, c *cluster.Cluster) {
 	m := c.Follower()
 	m.LeaveOnDisk(5 << 20)
-	time.Sleep(3 * time.Minute)
+	time.Sleep(3 * time.Minute) // longer than the alert waits
 	m.EmptyDisk()
 }
 

@@ -51,7 +51,7 @@ func (p *playedStory) checkLeftBehind() {
 		return
 	}
 	revision := p.c.Leader().Server().Revision()
-	time.Sleep(time.Minute)
+	time.Sleep(time.Minute) // a member that has the space catches up meanwhile
 	for _, m := range p.c.Members() {
 		if m.Running() && m.Server().Revision() < revision {
 			status, _ := runAt(p.t, p.c, "maintenance status")
