@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"context"
 	"errors"
 	"os"
 	"slices"
@@ -75,6 +76,23 @@ func (r *reaper) releaseCopy(f *os.File) {
 	r.release(f)
 }
 
+// Discard removes a large temporary file that is on the disk of the database, and that is not open. Its space is freed
+// in the background, and counts in NamelessBytes until then. After an error, the file may still exist.
+func (b *Backend) Discard(path string) error {
+	_, done, err := b.jobs.start(context.Background()) // keeps Close from ending the reaper meanwhile
+	if err != nil {
+		return err
+	}
+	defer done()
+	f, err := vfs.OpenShared(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	err = os.Remove(path)
+	b.reaper.releaseCopy(f)
+	return err
+}
+
 // pause sleeps for d, or until the backend is being closed.
 func (r *reaper) pause(d time.Duration) {
 	timer := time.NewTimer(d)
@@ -132,7 +150,7 @@ func (r *reaper) run() {
 }
 
 // namelessFiles lists the files that take disk space although no directory shows them: the copies of snapshots, and
-// old files that are being truncated.
+// old or discarded files that are being truncated.
 type namelessFiles struct {
 	mu    sync.Mutex
 	files []*os.File
