@@ -60,7 +60,7 @@
 //   - The lease is in a list of operations. No View shows it yet: the owners of small buckets keep
 //     their state in memory and read the file only when they start.
 //
-// After 100 ms, 10,000 operations or 32 MiB, whichever comes first, the batch is frozen. The
+// After 100 ms, 10,000 operations or 2 MiB, whichever comes first, the batch is frozen. The
 // committer writes it to the file, and the apply goroutine continues in a new batch:
 //
 //	    apply                committer
@@ -74,7 +74,8 @@
 // entry 42. When the transaction is durable, the committer opens a read transaction on the new
 // state. One pointer swap then moves readers from the run to the file, and Durable returns 41.
 //
-// There are never more than two batches. If the disk cannot keep up, both fill, and Begin blocks.
+// There are never more than two batches. While the committer is busy, the open batch grows until it
+// is full, with 10,000 operations or 32 MiB. Only then does Begin block.
 // Begin also waits for a moment if background work has fallen too far behind; see package pace.
 //
 // # Readers

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// By default, Go collects garbage when the heap has doubled. A busy member with few keys would collect dozens of times a second,
-// and need a fifth more processor time. A fixed amount of additional headroom avoids this, but then every member fills it with
-// garbage, however little it has to do. So the headroom is the amount that the member has allocated in about the last headroomTime:
-// at least Go's default, and at most mostHeadroomBytes more. Go's memory limit still applies.
+// By default, Go collects garbage when the heap has doubled. A busy member with few keys would collect dozens of times
+// a second, and need a fifth more CPU time. A fixed headroom avoids this, but then every member fills it with garbage,
+// however little it has to do. So the headroom is the amount that the member has allocated in about the last
+// headroomTime, up to mostHeadroomBytes. It is never less than Go's default, and Go's memory limit still applies.
 const (
 	headroomTime      = time.Second
-	mostHeadroomBytes = 32 << 20
+	mostHeadroomBytes = 16 << 20
 )
 
 // FollowLoad adjusts the headroom of the garbage collector after each collection, for the life of the process. GOGC in the
@@ -50,5 +50,5 @@ func (h *headroom) percent(now time.Time, allocatedBytes, baseBytes uint64) int 
 	h.recentBytes = (h.recentBytes + float64(allocatedBytes-h.allocatedBytes)) / (1 + float64(now.Sub(h.at))/float64(headroomTime))
 	h.at, h.allocatedBytes = now, allocatedBytes
 	base := float64(max(baseBytes, leastBaseBytes))
-	return int(100 * min(max(h.recentBytes, base), base+mostHeadroomBytes) / base)
+	return int(100 * max(min(h.recentBytes, mostHeadroomBytes), base) / base)
 }

@@ -16,9 +16,9 @@ func TestHeadroomFollowsTheLoad(t *testing.T) {
 	}{
 		{"at rest", 0, 4, 4},
 		{"light load", 3, 4, 4},
-		{"medium load", 20, 4, 20},
-		{"heavy load", 500, 4, 36},
-		{"heavy load with a large heap", 500, 200, 232},
+		{"medium load", 10, 4, 10},
+		{"heavy load", 500, 4, 16},
+		{"heavy load with a large heap", 500, 200, 200},
 		{"medium load with a large heap", 20, 200, 200},
 		{"at rest again", 0, 4, 4},
 	} {
