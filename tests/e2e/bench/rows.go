@@ -1,7 +1,5 @@
 package main
 
-import ()
-
 // Metrics. Their names contain the unit. higherIsBetter tells which of them should be high.
 const (
 	metricRate      = "requests/s"
@@ -21,5 +19,5 @@ const (
 )
 
 func higherIsBetter(metric string) bool {
-	return metric == metricRate || metric == metricEvents || metric == metricKeptRate
+	return metric == metricRate || metric == metricEvents
 }

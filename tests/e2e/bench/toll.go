@@ -16,12 +16,9 @@ import (
 // In the row toll, tollWriters callers overwrite tollKeys keys with values of tollValueBytes.
 const tollWriters, tollKeys, tollValueBytes = 64, 100_000, 1000
 
-const (
-	metricKeptRate = "share of the usual rate, %"
-	// metricLostTime is the length of a standstill that would cost as many writes. Unlike the share, it does not reward
-	// a task for being slow.
-	metricLostTime = "as if writes had stopped for s"
-)
+// metricLostTime is the length of a standstill that would cost as many writes. Unlike the rate during a task, it does
+// not reward the task for being slow.
+const metricLostTime = "lost time, s"
 
 // toll measures what maintenance costs clients that write as fast as they can.
 func (b *bench) toll(ctx context.Context) error {
@@ -66,7 +63,6 @@ func (b *bench) tollOn(ctx context.Context, server contender) error {
 		}
 		b.record(server, row, metricSeconds, got.seconds)
 		b.record(server, row, metricRate, got.during)
-		b.record(server, row, metricKeptRate, 100*got.during/got.usual)
 		b.record(server, row, metricLostTime, (1-got.during/got.usual)*got.seconds)
 	}
 	return nil
