@@ -5,7 +5,7 @@ import "github.com/upkeep-kv/upkeep/internal/dataversion"
 // The versions that this program reports.
 const (
 	// Version is the version of Upkeep.
-	Version = "0.11.0"
+	Version = "0.12.0"
 	// APIVersion is the etcd version whose API is served. Clients derive the available features from it.
 	APIVersion = "3.7.5"
 	// ClusterVersion is the newest cluster version, and the version of the storage schema.
