@@ -15,14 +15,18 @@ type collector struct {
 	upTo uint64
 	// first is the index in the name of the first segment that is read. Earlier entries are unknown.
 	first uint64
+	// whole is set if all segments are read.
+	whole bool
 
 	metadata  *walpb.Metadata
 	encoded   []byte
 	state     *raftpb.HardState
 	snapshots []*walpb.Snapshot
-	log       *run      // nil before the first entry or transfer
-	transfer  *transfer // nil unless a transfer still lacks its hard state
-	crc       uint32    // the running checksum after the previous record
+	// begun has the snapshot records of all transfers, also of those without a hard state.
+	begun    []*walpb.Snapshot
+	log      *run      // nil before the first entry or transfer
+	transfer *transfer // nil unless a transfer still lacks its hard state
+	crc      uint32    // the running checksum after the previous record
 	// restored is the index of the snapshot record that Bootstrap writes for a restored member, or 0 if there is none.
 	restored uint64
 	founding uint64 // index of the last entry that Bootstrap has written
@@ -96,6 +100,7 @@ func (c *collector) record(r Record) error {
 func (c *collector) snapshot(s *walpb.Snapshot, r Record) {
 	index := s.GetIndex()
 	if c.isTransfer(s) {
+		c.begun = append(c.begun, s)
 		c.transfer = &transfer{snapshot: s, run: run{base: index}, file: r.File, offset: r.Offset, crcBefore: c.crc}
 		return
 	}
@@ -160,9 +165,11 @@ func (c *collector) entry(e *raftpb.Entry, r Record) error {
 
 // start returns the snapshot record from which the log is recovered: the newest one that is known to be committed and
 // whose index is not above c.upTo.
-func (c *collector) start() *walpb.Snapshot {
+func (c *collector) start() *walpb.Snapshot { return c.newestOf(c.snapshots) }
+
+func (c *collector) newestOf(records []*walpb.Snapshot) *walpb.Snapshot {
 	best := &walpb.Snapshot{}
-	for _, s := range c.snapshots {
+	for _, s := range records {
 		if s.GetIndex() >= best.GetIndex() && s.GetIndex() <= min(c.state.GetCommit(), c.upTo) {
 			best = s
 		}
@@ -188,6 +195,13 @@ func (c *collector) finish(dir string) (*Recovered, error) {
 	rec := &Recovered{Metadata: c.metadata, HardState: c.state, Snapshot: c.start()}
 	if rec.HardState == nil {
 		rec.HardState = &raftpb.HardState{}
+	}
+	// Releases up to 0.11.0 start from a transfer without a hard state once its index is committed, and then release
+	// the segments before it. No other record is left to start from.
+	if r := c.log; c.whole && r != nil && r.base > rec.Snapshot.GetIndex() {
+		if s := c.newestOf(c.begun); s.GetIndex() >= r.base {
+			rec.Snapshot = s
+		}
 	}
 	index := rec.Snapshot.GetIndex()
 	switch r := c.log; {
