@@ -15,8 +15,8 @@ type discarder interface {
 
 // discardRestored passes the database of the test restore in dir to a discarder. The caller must still remove dir.
 //
-// The next task may begin before the space is free, and none needs more than a verification. So the database stays in
-// dir unless the disk has verificationBytes free beside it.
+// The next maintenance task may begin before the space is free, and none needs more than a verification. So the
+// database stays in dir unless the disk has verificationBytes free beside it.
 func discardRestored(dir string, verificationBytes int64, later discarder) {
 	if checkDiskSpace(dir, verificationBytes) != nil {
 		return
