@@ -79,7 +79,7 @@ func (n *network) paste(text string) (printed string) {
 		}
 		code, out, errOut := n.run("", words[1:]...)
 		if code != exitOK {
-			n.t.Fatalf("%s: %s", command[0], errOut)
+			n.t.Fatalf("%s: %s%s", command[0], out, errOut)
 		}
 		printed += out
 	}
