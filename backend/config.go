@@ -17,7 +17,7 @@ type Config struct {
 	Path   string
 	Logger *zap.Logger // default: no logging
 	// A batch is committed BatchInterval (100ms) after its first entry, or as soon as it has
-	// BatchLimit (10000) operations or BatchBytes (32 MiB). If no other commit is running, 2 MiB are enough.
+	// BatchLimit (10000) operations or BatchBytes (32 MiB). While no other commit runs, fewer bytes may be enough.
 	BatchInterval time.Duration
 	BatchLimit    int
 	BatchBytes    int

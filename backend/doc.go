@@ -60,7 +60,7 @@
 //   - The lease is in a list of operations. No View shows it yet: the owners of small buckets keep
 //     their state in memory and read the file only when they start.
 //
-// After 100 ms, 10,000 operations or 2 MiB, whichever comes first, the batch is frozen. The
+// After 100 ms, or earlier if it has 10,000 operations or a few MiB, the batch is frozen. The
 // committer writes it to the file, and the apply goroutine continues in a new batch:
 //
 //	    apply                committer
