@@ -132,7 +132,7 @@ func (o *overseer) begun(e *schedulepb.Event) {
 			o.blame(e, "%s has been down since %s", m.Name, timeOfDay(since))
 		}
 	}
-	if e.Kind != schedulepb.Kind_DEFRAG || e.Run != 0 || isRecovery(e) {
+	if e.Kind != schedulepb.Kind_DEFRAG || e.Run != 0 || makesRoom(e) {
 		return
 	}
 	if !o.open.Open(at) {
@@ -144,9 +144,10 @@ func (o *overseer) begun(e *schedulepb.Event) {
 	o.leaderLast(e, at)
 }
 
-// isRecovery reports whether a defragmentation belongs to a recovery from NOSPACE, to which the interval and the window
-// do not apply.
-func isRecovery(e *schedulepb.Event) bool { return strings.HasPrefix(e.Reason, "NOSPACE") }
+// makesRoom reports whether a defragmentation prevents or ends NOSPACE. The interval and the window do not apply then.
+func makesRoom(e *schedulepb.Event) bool {
+	return strings.HasPrefix(e.Reason, "NOSPACE") || strings.HasPrefix(e.Reason, "the quota of ")
+}
 
 // leaderLast checks that when the leader is defragmented, no other member still needs a defragmentation.
 func (o *overseer) leaderLast(e *schedulepb.Event, at time.Time) {
