@@ -52,6 +52,7 @@ func planWithWrongEstimate(m *cluster.Member) maintenance.Proposal {
 		Account:  &schedulepb.Account{Data: m.Server().Figures().Account.Data, Packed: packed},
 		Settings: m.Server().Figures().Settings,
 	}
+	f.Settings.FlagQuota = quota
 	f.Account.PackedRetained, f.Account.PackedData = packed, packed
 	return maintenance.RecoverPlanner{}.Plan(maintenance.PlanInput{
 		Now: time.Now(), State: m.Maintenance(), Policy: &schedulepb.Policy{}, Members: []*schedulepb.Figures{f},
