@@ -74,6 +74,7 @@ func TestRecoveryDoesWithoutAMemberThatCannotCommit(t *testing.T) {
 		m.Stall(stall.Commit, time.Hour)
 		defer m.EndStalls()
 		runAt(t, c, fmt.Sprint("compaction ", c.Leader().Server().Revision()))
+		time.Sleep(untilStallIsReported)
 		runAt(t, c, "maintenance policy set --auto-recover-nospace")
 		c.Wait("the end of the alarm", func() bool { return len(c.Alarms()) == 0 })
 		runAt(t, c, "put k v")
