@@ -177,6 +177,10 @@ func (p *pair) request(st step) error {
 		if err := cmp.Or(p.settle(), p.settleCalls()); err != nil {
 			return err
 		}
+		// A compaction stores its hash only if the previous one has finished, which must not depend on the load.
+		for member := range p.ours.members {
+			p.awaitDeletions(step{user: st.user, member: member})
+		}
 	}
 	// An answer from the member's own state depends on how many entries the member has applied, so let the member catch
 	// up first. With authentication, every answer depends on this, because the member looks up the token in its own
