@@ -100,6 +100,7 @@ func TestSwappedDirectoryKeepsItsSnapshotFiles(t *testing.T) {
 			}
 		}
 		c.Put("k", "before")
+		time.Sleep(time.Second) // until the new member has recorded its lineage in the directory
 		move(t, dir, dir+".old")
 		move(t, other, dir)
 		for range 30 {
