@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
@@ -19,19 +20,24 @@ const (
 	inFlightPart = 8
 	// leastInFlight lets hundreds of small writes share a sync, even if the disk has no spare space.
 	leastInFlight = reserve.Last / 4
+	// Writes up to smallCost, such as lease grants and the updates of an election, do not wait for larger ones.
+	smallCost = 16 << 10
 )
 
 // Throttle returns a Proposer that limits the writes in flight by the spare space of the disks. No measurement shows a
-// write before it is applied, so concurrent writes would all pass Admit, and together take the reserve.
-func (g *Guard) Throttle(next rpc.Proposer) rpc.Proposer {
+// write before it is applied, so concurrent writes would all pass Admit, and together take the reserve. A write
+// waits up to timeout for its turn.
+//
+// It does not count the writes through other members, or those whose clients have given up.
+func (g *Guard) Throttle(next rpc.Proposer, timeout time.Duration) rpc.Proposer {
 	limit := func() int64 { return max(g.Disk.SpareBytes()/inFlightPart, leastInFlight) }
-	return throttle{guard: g, next: next, inFlight: newInFlight(limit)}
+	return throttle{guard: g, next: next, small: newInFlight(limit, timeout), large: newInFlight(limit, timeout)}
 }
 
 type throttle struct {
-	guard    *Guard
-	next     rpc.Proposer
-	inFlight *inFlight
+	guard        *Guard
+	next         rpc.Proposer
+	small, large *inFlight
 }
 
 func (t throttle) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, error) {
@@ -39,10 +45,14 @@ func (t throttle) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 	if cost == 0 {
 		return t.next.Propose(ctx, req)
 	}
-	if err := t.inFlight.enter(ctx, cost); err != nil {
+	class := t.large
+	if cost <= smallCost {
+		class = t.small
+	}
+	if err := class.enter(ctx, cost); err != nil {
 		return nil, err
 	}
-	defer t.inFlight.leave(cost)
+	defer class.leave(cost)
 	if t.guard.Disk.FullAfter(cost) { // the writes that went first may have filled the disk
 		if err := t.guard.awaitDisk(ctx, req); err != nil {
 			return nil, err
@@ -54,14 +64,16 @@ func (t throttle) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 // inFlight limits the total cost of the writes that are proposed and not yet answered. A write of any size enters while
 // the total is below the limit, so small writes cannot starve a large one.
 type inFlight struct {
-	limit func() int64
-	total atomic.Int64
-	// Writes wait in order of arrival. The first has its value in line, and waits for left. Both have capacity 1.
+	limit   func() int64
+	timeout time.Duration
+	total   atomic.Int64
+	// Writes wait in order of arrival. Only the first holds the token in line, and leave wakes it through left.
+	// Both channels have capacity 1.
 	line, left chan struct{}
 }
 
-func newInFlight(limit func() int64) *inFlight {
-	return &inFlight{limit: limit, line: make(chan struct{}, 1), left: make(chan struct{}, 1)}
+func newInFlight(limit func() int64, timeout time.Duration) *inFlight {
+	return &inFlight{limit: limit, timeout: timeout, line: make(chan struct{}, 1), left: make(chan struct{}, 1)}
 }
 
 // enter counts a write until leave is called. It returns raftnode.ErrTooManyRequests if the others take too long.
@@ -69,7 +81,7 @@ func (f *inFlight) enter(ctx context.Context, cost int64) error {
 	if len(f.line) == 0 && f.take(cost) {
 		return nil
 	}
-	waitCtx, cancel := context.WithTimeout(ctx, maxDiskWait(ctx))
+	waitCtx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
 	select {
 	case f.line <- struct{}{}:
@@ -88,10 +100,11 @@ func (f *inFlight) enter(ctx context.Context, cost int64) error {
 }
 
 func (f *inFlight) take(cost int64) bool {
-	if f.total.Add(cost)-cost < f.limit() {
-		return true
+	for total := f.total.Load(); total < f.limit(); total = f.total.Load() {
+		if f.total.CompareAndSwap(total, total+cost) {
+			return true
+		}
 	}
-	f.total.Add(-cost)
 	return false
 }
 

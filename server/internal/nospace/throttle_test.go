@@ -21,7 +21,7 @@ func arrive(ctx context.Context, f *inFlight, cost int64) chan error {
 
 func TestWritesEnterInOrderBelowTheLimit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		f := newInFlight(func() int64 { return 100 })
+		f := newInFlight(func() int64 { return 100 }, 7*time.Second)
 		var results []chan error
 		for _, cost := range []int64{60, 60, 1000, 1, 1} {
 			results = append(results, arrive(t.Context(), f, cost))
@@ -48,17 +48,20 @@ func TestWritesEnterInOrderBelowTheLimit(t *testing.T) {
 	})
 }
 
-// Behind a write that hangs, the others are refused before their deadline, so their clients know that they had no
-// effect. They leave nothing behind.
+// Behind a write that hangs, the others wait until their deadline or the timeout. They leave nothing behind.
 func TestWritesBehindOneThatHangs(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		f := newInFlight(func() int64 { return 100 })
+		f := newInFlight(func() int64 { return 100 }, 7*time.Second)
 		arrive(t.Context(), f, 100)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		for _, result := range []chan error{arrive(ctx, f, 100), arrive(ctx, f, 100)} {
-			if err := <-result; !errors.Is(err, raftnode.ErrTooManyRequests) || ctx.Err() != nil {
-				t.Errorf("the write: %v; its context: %v", err, ctx.Err())
+		first, hurried, last := arrive(t.Context(), f, 100), arrive(ctx, f, 100), arrive(t.Context(), f, 100)
+		if err := <-hurried; !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the write with a deadline: %v", err)
+		}
+		for _, result := range []chan error{first, last} {
+			if err := <-result; !errors.Is(err, raftnode.ErrTooManyRequests) {
+				t.Errorf("a write without a deadline: %v", err)
 			}
 		}
 		f.leave(100)
