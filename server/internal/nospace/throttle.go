@@ -18,10 +18,10 @@ const (
 	// The writes in flight may cost 1/inFlightPart of the spare space. They take space in both the WAL and the
 	// database, and further writes follow them before the next measurement.
 	inFlightPart = 8
-	// leastInFlight lets hundreds of small writes share a sync, even if the disk has no spare space.
+	// leastInFlight lets over a hundred small writes share a sync, even if the disk has no spare space.
 	leastInFlight = reserve.Last / 4
 	// Writes up to smallCost, such as lease grants and the updates of an election, do not wait for larger ones.
-	smallCost = 16 << 10
+	smallCost = 4 << 10
 )
 
 // Throttle returns a Proposer that limits the writes in flight by the spare space of the disks. No measurement shows a
