@@ -37,6 +37,8 @@ func record(t *testing.T, seed uint64, recording *models.Recorder) {
 	c := cluster.Start(t, append(members.Recorded(recording), cluster.Seed(seed))...)
 	ctx, cancel := context.WithCancel(t.Context())
 	var reads sync.WaitGroup
+	defer reads.Wait()
+	defer cancel()
 	for _, m := range c.Members() {
 		client := m.Client()
 		reads.Go(func() {
@@ -46,6 +48,13 @@ func record(t *testing.T, seed uint64, recording *models.Recorder) {
 				done()
 				time.Sleep(time.Second)
 			}
+		})
+	}
+	// A forwarded write is lost if its connection times out just as the network heals, so the client repeats it.
+	write := func() {
+		c.Wait("a write to succeed", func() bool {
+			_, err := c.Client().Put(ctx, "k", "v")
+			return err == nil
 		})
 	}
 	for range 12 {
@@ -63,15 +72,13 @@ func record(t *testing.T, seed uint64, recording *models.Recorder) {
 		case 4:
 			m.Kill()
 			c.Heal()
-			c.Put("k", "v")
+			write()
 			m.Restart()
 		default:
 			c.Heal()
-			c.Put("k", "v")
+			write()
 		}
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Second)
 	}
 	c.Heal()
-	cancel()
-	reads.Wait()
 }
