@@ -57,7 +57,7 @@ const withoutMaintenance = "without maintenance, before "
 // under runs a maintenance operation during puts, gets and watches at a fixed rate. It records the latencies during the
 // operation and right before it, and the longest sync of the disk before the load. If the operation takes longer than
 // --limit, the row has no results.
-func (b *bench) under(ctx context.Context, c *cluster, keys int, row string, do maintain) error {
+func (b *bench) under(ctx context.Context, c *cluster, keys int, row string, operation upkeepRow) error {
 	writeAll() // otherwise, the kernel might write older data to the disk during the measurement
 	runtime.GC()
 	typicalSync, longestSync, err := syncTimes(c.dir, b.machine)
@@ -91,8 +91,7 @@ func (b *bench) under(ctx context.Context, c *cluster, keys int, row string, do 
 	limited, cancel := context.WithTimeoutCause(ctx, b.limit, errLimit)
 	defer cancel()
 	start := time.Now()
-	err = do(limited, c, operator)
-	took := time.Since(start)
+	took, err := operation.run(limited, c, operator)
 	c.awaitDeletions(limited)
 	end := time.Now()
 	load.stop()

@@ -22,20 +22,33 @@ const bigValueBytes = 4096
 // ourFlags turn off the automatic maintenance of Upkeep, which would disturb the measurements.
 var ourFlags = []string{"--upkeep-defrag=false", "--upkeep-check-interval=0"}
 
-// upkeepRows returns the maintenance operations, in an order in which none of them affects the next one.
-func (b *bench) upkeepRows(keys int) []struct {
+// upkeepRow is a maintenance operation to measure.
+type upkeepRow struct {
 	name string
 	do   maintain
-} {
-	return []struct {
-		name string
-		do   maintain
-	}{
-		{"hash", b.again(hashKV)},
-		{"snapshot", b.again(saveSnapshot(lowPriority))},
-		{"backup", b.again(b.verifiedBackup(lowPriority))},
-		{"compaction", b.compaction},
-		{"defrag", defragment},
+	// repeatFor is the least time for which the operation is repeated, because one run may see too few requests.
+	repeatFor time.Duration
+}
+
+// upkeepRows returns the maintenance operations, in an order in which none of them affects the next one.
+func (b *bench) upkeepRows() []upkeepRow {
+	return []upkeepRow{
+		{name: "hash", do: hashKV, repeatFor: b.duration},
+		{name: "snapshot", do: saveSnapshot(lowPriority), repeatFor: b.duration},
+		{name: "backup", do: b.verifiedBackup(lowPriority), repeatFor: b.duration},
+		{name: "compaction", do: b.compaction},
+		{name: "defrag", do: defragment},
+	}
+}
+
+// run runs the operation at least once, and returns the mean duration of a run.
+func (r upkeepRow) run(ctx context.Context, c *cluster, operator *clientv3.Client) (time.Duration, error) {
+	start := time.Now()
+	for runs := 1; ; runs++ {
+		err := r.do(ctx, c, operator)
+		if total := time.Since(start); err != nil || total >= r.repeatFor {
+			return total / time.Duration(runs), err
+		}
 	}
 }
 
@@ -45,13 +58,17 @@ func (b *bench) maintenance(ctx context.Context) error {
 }
 
 func (b *bench) maintenanceOf(ctx context.Context, server contender) error {
+	if server.ours {
+		// The pause between two tasks would count as a part of a repeated backup, and flatter its latencies.
+		server.command = append(slices.Clone(server.command), "--upkeep-settle=0")
+	}
 	c, keys, err := b.fragmented(ctx, server, 1, b.sizeBytes)
 	if err != nil {
 		return err
 	}
 	defer c.remove()
 	of := ", " + humanize.IBytes(uint64(b.sizeBytes))
-	for _, row := range b.upkeepRows(keys) {
+	for _, row := range b.upkeepRows() {
 		if !b.wants(row.name) {
 			continue
 		}
@@ -60,7 +77,7 @@ func (b *bench) maintenanceOf(ctx context.Context, server contender) error {
 				return err
 			}
 		}
-		if err := b.under(ctx, c, keys, row.name+of, row.do); err != nil {
+		if err := b.under(ctx, c, keys, row.name+of, row); err != nil {
 			return err
 		}
 	}
@@ -126,18 +143,6 @@ func (b *bench) settle(ctx context.Context, c *cluster, client *clientv3.Client)
 		}
 	}
 	return ctx.Err()
-}
-
-// again returns an operation that repeats the given one for at least --duration. A single run may be too short to
-// measure enough requests.
-func (b *bench) again(do maintain) maintain {
-	return func(ctx context.Context, c *cluster, operator *clientv3.Client) error {
-		for end := time.Now().Add(b.duration); ; {
-			if err := do(ctx, c, operator); err != nil || !time.Now().Before(end) {
-				return err
-			}
-		}
-	}
 }
 
 func hashKV(ctx context.Context, c *cluster, operator *clientv3.Client) error {
