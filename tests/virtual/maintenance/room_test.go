@@ -160,7 +160,8 @@ func TestForecastAndAdvice(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		mentions(t, c, "m0 is full in", "mostly of `reports/`", "A retention of 24h needs")
-		if c.Leader().Defrag(); fillUp(t, c, 1, 0) == nil {
+		// The advice depends on the rate. Without pauses, that would depend on how the writes are split into commits.
+		if c.Leader().Defrag(); fillUp(t, c, 1, time.Minute) == nil {
 			t.Fatal("no alarm")
 		}
 		time.Sleep(2 * time.Second)
