@@ -115,7 +115,10 @@ func startPair(t testing.TB, s setting) *pair {
 	theirs := slices.Repeat([]proc.Command{etcd}, s.members)
 	ours := slices.Repeat([]proc.Command{{
 		Program: proc.Build(t, "upkeep"),
-		Flags:   []string{"--auto-recover-nospace=false"}, // etcd does not recover on its own
+		Flags: []string{
+			"--auto-recover-nospace=false",          // etcd does not recover on its own
+			"--feature-gates=CompactHashCheck=true", // etcd keeps the hash of a compaction of any size
+		},
 	}}, s.members)
 	if s.mixed {
 		ours[etcdOfMixed] = etcd
