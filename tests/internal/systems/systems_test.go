@@ -1,7 +1,7 @@
 //go:build lint
 
-// Package systems type-checks all packages and tests for each system that Upkeep supports, and the callers of earlier
-// releases. It also checks the types of the packages for Python and Node. It runs in `make lint`, with the build tag lint.
+// Package systems type-checks all packages and tests for each system that Upkeep supports.
+// It also checks the types of the packages for Python and Node. It runs in `make lint`, with the build tag lint.
 package systems
 
 import (

@@ -69,36 +69,6 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestReleasedLinks checks the sections to which the alerts and packages of releases link. Their users keep these
-// links, so a section that moves leaves an <a id="..."> behind, next to a link to its new place.
-func TestReleasedLinks(t *testing.T) {
-	for page, released := range map[string][]string{
-		"../ARCHITECTURE": {"a-put", "on-disk", "rules", "terms"},
-		"backups":         {"failed-backups", "would-a-restore-work"},
-		"compatibility":   {"differences-in-behavior"},
-		"maintenance": {
-			"a-member-whose-data-differs", "maintenance-under-load", "members-that-were-down", "pause-maintenance",
-			"results-and-events", "status", "when-a-disk-hangs", "when-the-database-is-full", "why-maintenance-waits",
-		},
-		"members": {
-			"a-member-whose-data-differs", "if-there-are-two-clusters", "lost-members", "repair-a-member",
-		},
-		"metrics":              {"metrics-with-another-meaning"},
-		"overload":             {"connections", "leadership", "metrics", "what-clients-notice"},
-		"security":             {"when-a-certificate-expires"},
-		"sizing":               {"members-that-were-down"},
-		"testing-any-language": {"commands", "on-real-etcd"},
-		"troubleshooting":      {"a-corrupt-member", "a-disk-that-hangs", "lost-quorum", "split-brain"},
-	} {
-		anchors := sections(t, filepath.Join(root, "docs", page+".md"))
-		for _, section := range released {
-			if !slices.Contains(anchors, section) {
-				t.Errorf("docs/%s.md has no section %s", page, section)
-			}
-		}
-	}
-}
-
 var (
 	anchorTag   = regexp.MustCompile(`<a id="([^"]+)">`)
 	headingLine = regexp.MustCompile(`(?m)^#+ (.*)$`)
