@@ -1,5 +1,5 @@
 # The settings of the service upkeep. The keys are the names of the flags that upkeep(1) describes.
-# The service ignores flags and environment variables.
+# Beside this file, only the flags and environment variables that Upkeep adds to etcd's take effect.
 #
 #   upkeep config --config-file /etc/upkeep/upkeep.yaml    shows the resulting configuration
 #   systemctl restart upkeep                               applies a change

@@ -64,10 +64,11 @@ func (e *explorer) showRefusals() {
 
 // runAsEtcd runs a member with the command line of etcd, until a signal arrives.
 func runAsEtcd(args []string) error {
-	cfg, err := config.Parse(args, memberEnv(os.Environ(), 1))
+	flags := args
 	if file := os.Getenv("ETCD_CONFIG_FILE"); file != "" {
-		cfg, err = config.Parse(append([]string{"--config-file", file}, args...), nil)
+		flags = append([]string{"--config-file", file}, args...)
 	}
+	cfg, err := config.Parse(flags, memberEnv(os.Environ(), 1))
 	if errors.Is(err, config.ErrHelp) || errors.Is(err, config.ErrVersion) {
 		server := exec.Command(os.Args[0], args...) //nolint:gosec // it is this program
 		server.Stdout, server.Stderr = os.Stdout, os.Stderr

@@ -1,11 +1,8 @@
 package command
 
 import (
-	"fmt"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/pflag"
 
@@ -19,26 +16,19 @@ func spanVar(flags *pflag.FlagSet, field *time.Duration, name string, preset tim
 	addAmount(flags, &amount[time.Duration]{field, "duration", config.ParseSpan, time.Duration.String}, name, usage)
 }
 
-// sizeVar adds a flag for a number of bytes. The flag accepts the same formats as the flags of upkeep, such as 100GiB.
-// Use sizeVar only for flags that etcdctl does not have.
-func sizeVar(flags *pflag.FlagSet, field *int64, name, usage string) {
-	addAmount(flags, &amount[int64]{field, "size", config.ParseSize, formatSize}, name, usage)
-}
-
-// capacityVar is like sizeVar, for the size of a database or a repository. It refuses a number without a unit if it is
-// so small that the unit was surely forgotten.
+// capacityVar adds a flag for the size of a database or a repository. The flag accepts the same formats as the flags of
+// upkeep, such as 100GiB. Use capacityVar only for flags that etcdctl does not have.
 func capacityVar(flags *pflag.FlagSet, field *int64, name, usage string) {
-	parse := func(text string) (int64, error) {
-		n, err := config.ParseSize(text)
-		if n > 0 && n < 1<<20 && !strings.ContainsFunc(text, unicode.IsLetter) {
-			return 0, fmt.Errorf("this means only %d bytes: add a unit, such as MiB or GiB", n)
-		}
-		return n, err
-	}
-	addAmount(flags, &amount[int64]{field, "size", parse, formatSize}, name, usage)
+	addAmount(flags, &amount[int64]{field, "size", config.ParseCapacity, formatWhole[int64]}, name, usage)
 }
 
-func formatSize(n int64) string { return strconv.FormatInt(n, 10) }
+// wholeVar adds a flag for a number. As in the flags of upkeep, 010 is ten. Use wholeVar only for flags that etcdctl
+// does not have.
+func wholeVar[T int | int32 | int64](flags *pflag.FlagSet, field *T, name, usage string) {
+	addAmount(flags, &amount[T]{field, "int", config.ParseWhole[T], formatWhole[T]}, name, usage)
+}
+
+func formatWhole[T int | int32 | int64](n T) string { return strconv.FormatInt(int64(n), 10) }
 
 func addAmount[T comparable](flags *pflag.FlagSet, value *amount[T], name, usage string) {
 	flags.Var(value, name, usage)

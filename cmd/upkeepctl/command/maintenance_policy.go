@@ -79,16 +79,18 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 	spanVar(flags, &f.backupFullInterval, "backup-full-interval", 0, "time between two full backups")
 	spanVar(flags, &f.backupIncrementalInterval, "backup-incremental-interval", 0, "time between two backups of any kind")
 	flags.StringVar(&f.backupWindow, "backup-window", "", "times at which backups may be taken, separated by semicolons; empty means any time")
-	flags.Int32Var(&f.backupKeepCount, "backup-keep-count", 0, "number of full backups to keep; 0 means all")
+	wholeVar(flags, &f.backupKeepCount, "backup-keep-count", "number of full backups to keep; 0 means all")
 	spanVar(flags, &f.backupKeepAge, "backup-keep-age", 0, "how far back a restore must remain possible; 0 means forever")
 	capacityVar(flags, &f.backupKeepBytes, "backup-keep-bytes", "maximum total size of the backups; 0 means no limit")
 	flags.BoolVar(&f.backupCompress, "backup-compress", false, "compress backups")
 	flags.BoolVar(&f.backupVerify, "backup-verify", false, "verify each full backup by restoring it")
 	spanVar(flags, &f.checkInterval, "check-interval", 0, "time between two corruption checks; 0 means never")
 	flags.BoolVar(&f.recover, "auto-recover-nospace", false, "recover from the NOSPACE alarm automatically")
-	flags.Int64Var(&f.keepRevisions, "recover-keep-revisions", 0, "number of revisions that a recovery keeps if no retention is configured")
+	wholeVar(flags, &f.keepRevisions, "recover-keep-revisions",
+		"number of revisions that a recovery keeps if no retention is configured")
 	spanVar(flags, &f.settle, "settle", 0, "pause between two maintenance tasks, unless they prevent or end NOSPACE")
-	flags.Int32Var(&f.voters, "voters", 0, "number of voters to keep, by promoting, replacing and removing members; 0 means none of this")
+	wholeVar(flags, &f.voters, "voters",
+		"number of voters to keep, by promoting, replacing and removing members; 0 means none of this")
 	spanVar(flags, &f.replaceAfter, "replace-after", 0, "how long a voter must have been unreachable before it is replaced")
 	flags.StringVar(&f.members, "members", "", "members to promote, replace and remove: \"joined\" for those started with --join, or \"all\"")
 }
