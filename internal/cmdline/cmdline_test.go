@@ -2,13 +2,16 @@ package cmdline
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/upkeep-kv/upkeep/internal/printable"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
 // Any text arrives as one word, after the message has been completed, escaped for a terminal, and read by a shell.
@@ -24,7 +27,7 @@ func FuzzPaste(f *testing.F) {
 			return // no argument has a zero byte, and a flag is the caller's choice
 		}
 		c := Connection{"--endpoints=a:1", Word("--key=" + text)}
-		message := printable.Line(c.Complete(c.Complete("run " + Ctl("get", text, "--a="+text) + ", it's `safe`")))
+		message := printable.Line(c.Complete("run " + Ctl("get", text, "--a="+text) + ", it's `safe`"))
 		var parsed []*syntax.Word
 		for word, err := range syntax.NewParser().WordsSeq(strings.NewReader(strings.Split(message, "`")[1])) {
 			if err != nil {
@@ -44,21 +47,74 @@ func TestComplete(t *testing.T) {
 	c := Connection{"--endpoints=a:1", "--discovery-srv=b", "--user=u"}
 	const all = " --endpoints=a:1 --discovery-srv=b --user=u"
 	for _, test := range []struct{ before, added, after string }{
-		{"`upkeepctl compaction 5", all, "`."},
-		{"`etcdctl member list", all, "`"},
-		{"`upkeepctl restore --online FILE", all, "`"},
-		{"`upkeepctl snapshot save FILE", all, "`"},
-		{"`upkeepctl del --prefix", all, " -- -k`"},
-		{"`upkeepctl member remove 1 --endpoints=c:1", " --user=u", "`"},
-		{before: "`upkeepctl snapshot restore FILE`"},
-		{before: "`upkeepctl restore --from /a`"},
-		{before: "`upkeepctl defrag --data-dir /a`"},
-		{before: "`upkeepctl backup list --repository /a`"},
-		{before: "`openssl rand -hex 32`, and upkeepctl"},
+		{"compaction 5", all, ""},
+		{"restore --online FILE", all, ""},
+		{"snapshot save FILE", all, ""},
+		{"del --prefix", all, " -- -k"},
+		{"member remove 1 --endpoints=c:1", " --user=u", ""},
+		{before: "snapshot restore FILE"},
+		{before: "restore --from /a"},
+		{before: "defrag --data-dir /a"},
+		{before: "backup list --repository /a"},
 	} {
-		if got, want := c.Complete(test.before+test.after), test.before+test.added+test.after; got != want {
+		const others = ", `openssl rand -hex 32`, and upkeepctl `"
+		want := "`upkeepctl " + test.before + test.added + test.after + "`" + others
+		if got := c.Complete(Ctl(test.before+test.after) + others); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
+	}
+}
+
+func TestCommandWithoutMark(t *testing.T) {
+	const old = "run `upkeepctl compaction 5`, or `upkeepctl snapshot restore FILE`"
+	want := "run `upkeepctl compaction 5` (without your connection flags), or `upkeepctl snapshot restore FILE`"
+	if got := (Connection{"--user=u"}).Complete(old); got != want {
+		t.Errorf("with flags: %s", got)
+	}
+	if got := (Connection{}).Complete(old); got != old {
+		t.Errorf("without flags: %s", got)
+	}
+}
+
+// Users' text neither becomes a command nor changes the commands next to it.
+func FuzzUsersText(f *testing.F) {
+	for _, text := range []string{"upkeepctl del a", "`upkeepctl del a`", Ctl("del a"), "`upkeepctl del ", "`", mark} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		c, command := Connection{"--user=u"}, Ctl("alarm list")
+		for _, shown := range []string{Quote(text), " " + Text(text)} {
+			got := c.Complete(command + shown + command)
+			if want := c.Complete(command) + shown + c.Complete(command); got != want || strings.Contains(shown, "`") {
+				t.Errorf("%q, want %q", got, want)
+			}
+		}
+		if back, err := strconv.Unquote(Quote(text)); err != nil || back != text {
+			t.Errorf("%s does not stand for %q", Quote(text), text)
+		}
+		if got := c.Complete(strconv.Quote(text)); !strings.Contains(text, "--user") && strings.Contains(got, "--user") {
+			t.Errorf("text that was quoted with %%q has got the flags: %s", got)
+		}
+	})
+}
+
+func TestFields(t *testing.T) {
+	got := Fields(" run\t(`upkeepctl get 'a  b'`), not `c d`\n")
+	if want := []string{"run", "(`upkeepctl get 'a  b'`),", "not", "`c", "d`"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestPlainMessage(t *testing.T) {
+	status := func(text string) *upkeeppb.StatusResponse {
+		return &upkeeppb.StatusResponse{WayOut: text, Problems: []string{text}, Next: []*upkeeppb.PlanStep{{Blocked: text}}}
+	}
+	marked := status(Ctl("alarm list"))
+	if got := PlainMessage(marked); !proto.Equal(got, status("`upkeepctl alarm list`")) {
+		t.Errorf("the copy is %v", got)
+	}
+	if !proto.Equal(marked, status(Ctl("alarm list"))) {
+		t.Errorf("the original has become %v", marked)
 	}
 }
 

@@ -11,44 +11,71 @@ import (
 // them, a pasted command would go to whichever cluster answers at the default address.
 type Connection []string
 
-var (
-	commands = regexp.MustCompile(Pattern)
-	words    = regexp.MustCompile(`(?:'[^']*'|\\.|\S)+`)
-)
-
 // To returns a connection to other endpoints, with the same certificates and user.
 func (c Connection) To(endpoints []string) Connection {
 	return c.complete([]string{Word("--endpoints=" + strings.Join(endpoints, ","))})
 }
 
-// Complete adds the flags to each command in a text that connects to a cluster. The flags that a command has already
-// take precedence, so a second call changes nothing.
+// lacksFlags follows a command without a mark. It comes from an earlier release, where it may also be a user's text.
+const lacksFlags = " (without your connection flags)"
+
+// Complete returns text as upkeepctl prints it: with the flags in each marked command, and without the marks. The flags
+// that a command has already take precedence. Call it only once for a text.
 func (c Connection) Complete(text string) string {
-	if len(c) == 0 {
-		return text
+	var b strings.Builder
+	for {
+		before, command, after := cut(text)
+		b.WriteString(before)
+		if command == "" {
+			return b.String()
+		}
+		words := wordsOf(command)
+		completed := c.complete(slices.Clone(words))
+		var marked bool
+		text, marked = strings.CutPrefix(after, mark)
+		switch {
+		case marked:
+			b.WriteString("`" + strings.Join(completed, " ") + "`")
+		case needsCluster(words) && len(completed) > len(words):
+			b.WriteString("`" + command + "`" + lacksFlags)
+		default:
+			b.WriteString("`" + command + "`")
+		}
 	}
-	return commands.ReplaceAllStringFunc(text, func(command string) string {
-		return "`" + strings.Join(c.complete(words.FindAllString(strings.Trim(command, "`"), -1)), " ") + "`"
-	})
 }
 
+// complete inserts the flags that a command lacks.
 func (c Connection) complete(command []string) []string {
-	end := slices.Index(command, "--") // no flag can follow it
-	if end < 0 {
-		end = len(command)
-	}
-	has := map[string]bool{}
-	for _, word := range command[:end] {
-		has[nameOf(word)] = true
-	}
-	restores := slices.Index(command, "restore") == 1 || (slices.Index(command, "snapshot") == 1 && has["restore"])
-	if has["--help"] || has["--data-dir"] || has["--repository"] || (restores && !has["--online"]) {
-		return command // it needs no cluster
-	}
+	has, end := namesIn(command)
 	has["--discovery-srv"] = has["--discovery-srv"] || has["--endpoints"] // the domain would override the endpoints
 	missing := slices.DeleteFunc(slices.Clone(c), func(flag string) bool { return has[nameOf(flag)] })
 	return slices.Insert(command, end, missing...)
 }
+
+// needsCluster reports whether a command connects to a cluster, unlike one that works on files.
+func needsCluster(command []string) bool {
+	has, _ := namesIn(command)
+	restores := slices.Index(command, "restore") == 1 || (slices.Index(command, "snapshot") == 1 && has["restore"])
+	return !has["--help"] && !has["--data-dir"] && !has["--repository"] && (!restores || has["--online"])
+}
+
+// namesIn returns the words of a command before "--", which no flag can follow, and their number. Flags lose their
+// values.
+func namesIn(command []string) (has map[string]bool, end int) {
+	if end = slices.Index(command, "--"); end < 0 {
+		end = len(command)
+	}
+	has = map[string]bool{}
+	for _, word := range command[:end] {
+		has[nameOf(word)] = true
+	}
+	return has, end
+}
+
+// shellWord matches a fixed word, or a result of Word.
+var shellWord = regexp.MustCompile(`(?:'[^']*'|\\.|\S)+`)
+
+func wordsOf(command string) []string { return shellWord.FindAllString(command, -1) }
 
 func nameOf(flag string) string {
 	name, _, _ := strings.Cut(flag, "=")

@@ -24,6 +24,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// ProblemKind says how a problem affects clients.
+type ProblemKind int32
+
+const (
+	// The problem needs attention, but does not explain a failed call. An example is a backup that has failed.
+	ProblemKind_WARNING ProblemKind = 0
+	// The problem can delay or fail a call.
+	ProblemKind_OBSTACLE ProblemKind = 1
+)
+
+// Enum value maps for ProblemKind.
+var (
+	ProblemKind_name = map[int32]string{
+		0: "WARNING",
+		1: "OBSTACLE",
+	}
+	ProblemKind_value = map[string]int32{
+		"WARNING":  0,
+		"OBSTACLE": 1,
+	}
+)
+
+func (x ProblemKind) Enum() *ProblemKind {
+	p := new(ProblemKind)
+	*p = x
+	return p
+}
+
+func (x ProblemKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ProblemKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_upkeeppb_upkeep_proto_enumTypes[0].Descriptor()
+}
+
+func (ProblemKind) Type() protoreflect.EnumType {
+	return &file_proto_upkeeppb_upkeep_proto_enumTypes[0]
+}
+
+func (x ProblemKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ProblemKind.Descriptor instead.
+func (ProblemKind) EnumDescriptor() ([]byte, []int) {
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{0}
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -87,6 +136,8 @@ type StatusResponse struct {
 	Log  *Log        `protobuf:"bytes,16,opt,name=log,proto3" json:"log,omitempty"`
 	// The current problems of the cluster, the most severe first. Each is one line with the cause and the remedy.
 	Problems []string `protobuf:"bytes,17,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The kind of each problem, in the same order. Members of earlier releases send none.
+	ProblemKinds []ProblemKind `protobuf:"varint,26,rep,packed,name=problem_kinds,json=problemKinds,proto3,enum=upkeep.v1.ProblemKind" json:"problem_kinds,omitempty"`
 	// Conditions that may be intended, but are mistakes otherwise. Each is one line with the remedy.
 	Notes         []string `protobuf:"bytes,25,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -238,6 +289,13 @@ func (x *StatusResponse) GetLog() *Log {
 func (x *StatusResponse) GetProblems() []string {
 	if x != nil {
 		return x.Problems
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetProblemKinds() []ProblemKind {
+	if x != nil {
+		return x.ProblemKinds
 	}
 	return nil
 }
@@ -2787,7 +2845,7 @@ var File_proto_upkeeppb_upkeep_proto protoreflect.FileDescriptor
 const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/upkeeppb/upkeep.proto\x12\tupkeep.v1\x1a\x1fproto/schedulepb/schedule.proto\"\x0f\n" +
-	"\rStatusRequest\"\xbf\x05\n" +
+	"\rStatusRequest\"\xfc\x05\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -2807,7 +2865,8 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\away_out\x18\x0e \x01(\tR\x06wayOut\x12'\n" +
 	"\x04next\x18\x0f \x03(\v2\x13.upkeep.v1.PlanStepR\x04next\x12 \n" +
 	"\x03log\x18\x10 \x01(\v2\x0e.upkeep.v1.LogR\x03log\x12\x1a\n" +
-	"\bproblems\x18\x11 \x03(\tR\bproblems\x12\x14\n" +
+	"\bproblems\x18\x11 \x03(\tR\bproblems\x12;\n" +
+	"\rproblem_kinds\x18\x1a \x03(\x0e2\x16.upkeep.v1.ProblemKindR\fproblemKinds\x12\x14\n" +
 	"\x05notes\x18\x19 \x03(\tR\x05notes\"f\n" +
 	"\x03Log\x12\x14\n" +
 	"\x05plain\x18\x01 \x01(\bR\x05plain\x123\n" +
@@ -2991,7 +3050,10 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x0fSetLimitRequest\x121\n" +
 	"\x05limit\x18\x01 \x01(\v2\x1b.upkeep.schedulepb.SetLimitR\x05limit\"B\n" +
 	"\x10SetLimitResponse\x12.\n" +
-	"\x05limit\x18\x01 \x01(\v2\x18.upkeep.schedulepb.LimitR\x05limit2\x8a\t\n" +
+	"\x05limit\x18\x01 \x01(\v2\x18.upkeep.schedulepb.LimitR\x05limit*(\n" +
+	"\vProblemKind\x12\v\n" +
+	"\aWARNING\x10\x00\x12\f\n" +
+	"\bOBSTACLE\x10\x012\x8a\t\n" +
 	"\x06Upkeep\x12=\n" +
 	"\x06Status\x12\x18.upkeep.v1.StatusRequest\x1a\x19.upkeep.v1.StatusResponse\x127\n" +
 	"\x04Plan\x12\x16.upkeep.v1.PlanRequest\x1a\x17.upkeep.v1.PlanResponse\x124\n" +
@@ -3023,152 +3085,155 @@ func file_proto_upkeeppb_upkeep_proto_rawDescGZIP() []byte {
 	return file_proto_upkeeppb_upkeep_proto_rawDescData
 }
 
+var file_proto_upkeeppb_upkeep_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_proto_upkeeppb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_proto_upkeeppb_upkeep_proto_goTypes = []any{
-	(*StatusRequest)(nil),        // 0: upkeep.v1.StatusRequest
-	(*StatusResponse)(nil),       // 1: upkeep.v1.StatusResponse
-	(*Log)(nil),                  // 2: upkeep.v1.Log
-	(*PlainLogReason)(nil),       // 3: upkeep.v1.PlainLogReason
-	(*Alarm)(nil),                // 4: upkeep.v1.Alarm
-	(*PlanRequest)(nil),          // 5: upkeep.v1.PlanRequest
-	(*PlanStep)(nil),             // 6: upkeep.v1.PlanStep
-	(*PlanResponse)(nil),         // 7: upkeep.v1.PlanResponse
-	(*RunRequest)(nil),           // 8: upkeep.v1.RunRequest
-	(*RunResponse)(nil),          // 9: upkeep.v1.RunResponse
-	(*FollowRequest)(nil),        // 10: upkeep.v1.FollowRequest
-	(*FollowResponse)(nil),       // 11: upkeep.v1.FollowResponse
-	(*PauseRequest)(nil),         // 12: upkeep.v1.PauseRequest
-	(*PauseResponse)(nil),        // 13: upkeep.v1.PauseResponse
-	(*ResumeRequest)(nil),        // 14: upkeep.v1.ResumeRequest
-	(*ResumeResponse)(nil),       // 15: upkeep.v1.ResumeResponse
-	(*HistoryRequest)(nil),       // 16: upkeep.v1.HistoryRequest
-	(*HistoryResponse)(nil),      // 17: upkeep.v1.HistoryResponse
-	(*GetPolicyRequest)(nil),     // 18: upkeep.v1.GetPolicyRequest
-	(*GetPolicyResponse)(nil),    // 19: upkeep.v1.GetPolicyResponse
-	(*SetPolicyRequest)(nil),     // 20: upkeep.v1.SetPolicyRequest
-	(*SetPolicyResponse)(nil),    // 21: upkeep.v1.SetPolicyResponse
-	(*RuleTrial)(nil),            // 22: upkeep.v1.RuleTrial
-	(*ProgressRequest)(nil),      // 23: upkeep.v1.ProgressRequest
-	(*ProgressResponse)(nil),     // 24: upkeep.v1.ProgressResponse
-	(*RestoreRequest)(nil),       // 25: upkeep.v1.RestoreRequest
-	(*RestoreResponse)(nil),      // 26: upkeep.v1.RestoreResponse
-	(*RestoreProgress)(nil),      // 27: upkeep.v1.RestoreProgress
-	(*CancelRunRequest)(nil),     // 28: upkeep.v1.CancelRunRequest
-	(*CancelRunResponse)(nil),    // 29: upkeep.v1.CancelRunResponse
-	(*ListBackupsRequest)(nil),   // 30: upkeep.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),  // 31: upkeep.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),  // 32: upkeep.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil), // 33: upkeep.v1.VerifyBackupResponse
-	(*Backup)(nil),               // 34: upkeep.v1.Backup
-	(*BackupVerification)(nil),   // 35: upkeep.v1.BackupVerification
-	(*SetPlainLogRequest)(nil),   // 36: upkeep.v1.SetPlainLogRequest
-	(*SetPlainLogResponse)(nil),  // 37: upkeep.v1.SetPlainLogResponse
-	(*MemberNotReady)(nil),       // 38: upkeep.v1.MemberNotReady
-	(*LimitsRequest)(nil),        // 39: upkeep.v1.LimitsRequest
-	(*LimitsResponse)(nil),       // 40: upkeep.v1.LimitsResponse
-	(*SetLimitRequest)(nil),      // 41: upkeep.v1.SetLimitRequest
-	(*SetLimitResponse)(nil),     // 42: upkeep.v1.SetLimitResponse
-	nil,                          // 43: upkeep.v1.ListBackupsResponse.BranchesEntry
-	(*schedulepb.Task)(nil),      // 44: upkeep.schedulepb.Task
-	(*schedulepb.Pause)(nil),     // 45: upkeep.schedulepb.Pause
-	(*schedulepb.Policy)(nil),    // 46: upkeep.schedulepb.Policy
-	(*schedulepb.Waiting)(nil),   // 47: upkeep.schedulepb.Waiting
-	(*schedulepb.Run)(nil),       // 48: upkeep.schedulepb.Run
-	(*schedulepb.Outcome)(nil),   // 49: upkeep.schedulepb.Outcome
-	(*schedulepb.Figures)(nil),   // 50: upkeep.schedulepb.Figures
-	(schedulepb.Kind)(0),         // 51: upkeep.schedulepb.Kind
-	(*schedulepb.Parameter)(nil), // 52: upkeep.schedulepb.Parameter
-	(*schedulepb.Event)(nil),     // 53: upkeep.schedulepb.Event
-	(*schedulepb.Job)(nil),       // 54: upkeep.schedulepb.Job
-	(*schedulepb.LimitUse)(nil),  // 55: upkeep.schedulepb.LimitUse
-	(*schedulepb.SetLimit)(nil),  // 56: upkeep.schedulepb.SetLimit
-	(*schedulepb.Limit)(nil),     // 57: upkeep.schedulepb.Limit
+	(ProblemKind)(0),             // 0: upkeep.v1.ProblemKind
+	(*StatusRequest)(nil),        // 1: upkeep.v1.StatusRequest
+	(*StatusResponse)(nil),       // 2: upkeep.v1.StatusResponse
+	(*Log)(nil),                  // 3: upkeep.v1.Log
+	(*PlainLogReason)(nil),       // 4: upkeep.v1.PlainLogReason
+	(*Alarm)(nil),                // 5: upkeep.v1.Alarm
+	(*PlanRequest)(nil),          // 6: upkeep.v1.PlanRequest
+	(*PlanStep)(nil),             // 7: upkeep.v1.PlanStep
+	(*PlanResponse)(nil),         // 8: upkeep.v1.PlanResponse
+	(*RunRequest)(nil),           // 9: upkeep.v1.RunRequest
+	(*RunResponse)(nil),          // 10: upkeep.v1.RunResponse
+	(*FollowRequest)(nil),        // 11: upkeep.v1.FollowRequest
+	(*FollowResponse)(nil),       // 12: upkeep.v1.FollowResponse
+	(*PauseRequest)(nil),         // 13: upkeep.v1.PauseRequest
+	(*PauseResponse)(nil),        // 14: upkeep.v1.PauseResponse
+	(*ResumeRequest)(nil),        // 15: upkeep.v1.ResumeRequest
+	(*ResumeResponse)(nil),       // 16: upkeep.v1.ResumeResponse
+	(*HistoryRequest)(nil),       // 17: upkeep.v1.HistoryRequest
+	(*HistoryResponse)(nil),      // 18: upkeep.v1.HistoryResponse
+	(*GetPolicyRequest)(nil),     // 19: upkeep.v1.GetPolicyRequest
+	(*GetPolicyResponse)(nil),    // 20: upkeep.v1.GetPolicyResponse
+	(*SetPolicyRequest)(nil),     // 21: upkeep.v1.SetPolicyRequest
+	(*SetPolicyResponse)(nil),    // 22: upkeep.v1.SetPolicyResponse
+	(*RuleTrial)(nil),            // 23: upkeep.v1.RuleTrial
+	(*ProgressRequest)(nil),      // 24: upkeep.v1.ProgressRequest
+	(*ProgressResponse)(nil),     // 25: upkeep.v1.ProgressResponse
+	(*RestoreRequest)(nil),       // 26: upkeep.v1.RestoreRequest
+	(*RestoreResponse)(nil),      // 27: upkeep.v1.RestoreResponse
+	(*RestoreProgress)(nil),      // 28: upkeep.v1.RestoreProgress
+	(*CancelRunRequest)(nil),     // 29: upkeep.v1.CancelRunRequest
+	(*CancelRunResponse)(nil),    // 30: upkeep.v1.CancelRunResponse
+	(*ListBackupsRequest)(nil),   // 31: upkeep.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),  // 32: upkeep.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),  // 33: upkeep.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil), // 34: upkeep.v1.VerifyBackupResponse
+	(*Backup)(nil),               // 35: upkeep.v1.Backup
+	(*BackupVerification)(nil),   // 36: upkeep.v1.BackupVerification
+	(*SetPlainLogRequest)(nil),   // 37: upkeep.v1.SetPlainLogRequest
+	(*SetPlainLogResponse)(nil),  // 38: upkeep.v1.SetPlainLogResponse
+	(*MemberNotReady)(nil),       // 39: upkeep.v1.MemberNotReady
+	(*LimitsRequest)(nil),        // 40: upkeep.v1.LimitsRequest
+	(*LimitsResponse)(nil),       // 41: upkeep.v1.LimitsResponse
+	(*SetLimitRequest)(nil),      // 42: upkeep.v1.SetLimitRequest
+	(*SetLimitResponse)(nil),     // 43: upkeep.v1.SetLimitResponse
+	nil,                          // 44: upkeep.v1.ListBackupsResponse.BranchesEntry
+	(*schedulepb.Task)(nil),      // 45: upkeep.schedulepb.Task
+	(*schedulepb.Pause)(nil),     // 46: upkeep.schedulepb.Pause
+	(*schedulepb.Policy)(nil),    // 47: upkeep.schedulepb.Policy
+	(*schedulepb.Waiting)(nil),   // 48: upkeep.schedulepb.Waiting
+	(*schedulepb.Run)(nil),       // 49: upkeep.schedulepb.Run
+	(*schedulepb.Outcome)(nil),   // 50: upkeep.schedulepb.Outcome
+	(*schedulepb.Figures)(nil),   // 51: upkeep.schedulepb.Figures
+	(schedulepb.Kind)(0),         // 52: upkeep.schedulepb.Kind
+	(*schedulepb.Parameter)(nil), // 53: upkeep.schedulepb.Parameter
+	(*schedulepb.Event)(nil),     // 54: upkeep.schedulepb.Event
+	(*schedulepb.Job)(nil),       // 55: upkeep.schedulepb.Job
+	(*schedulepb.LimitUse)(nil),  // 56: upkeep.schedulepb.LimitUse
+	(*schedulepb.SetLimit)(nil),  // 57: upkeep.schedulepb.SetLimit
+	(*schedulepb.Limit)(nil),     // 58: upkeep.schedulepb.Limit
 }
 var file_proto_upkeeppb_upkeep_proto_depIdxs = []int32{
-	44, // 0: upkeep.v1.StatusResponse.open:type_name -> upkeep.schedulepb.Task
-	45, // 1: upkeep.v1.StatusResponse.paused:type_name -> upkeep.schedulepb.Pause
-	46, // 2: upkeep.v1.StatusResponse.policy:type_name -> upkeep.schedulepb.Policy
-	47, // 3: upkeep.v1.StatusResponse.waiting:type_name -> upkeep.schedulepb.Waiting
-	48, // 4: upkeep.v1.StatusResponse.runs:type_name -> upkeep.schedulepb.Run
-	49, // 5: upkeep.v1.StatusResponse.outcomes:type_name -> upkeep.schedulepb.Outcome
-	50, // 6: upkeep.v1.StatusResponse.members:type_name -> upkeep.schedulepb.Figures
-	4,  // 7: upkeep.v1.StatusResponse.alarms:type_name -> upkeep.v1.Alarm
-	6,  // 8: upkeep.v1.StatusResponse.next:type_name -> upkeep.v1.PlanStep
-	2,  // 9: upkeep.v1.StatusResponse.log:type_name -> upkeep.v1.Log
-	3,  // 10: upkeep.v1.Log.reasons:type_name -> upkeep.v1.PlainLogReason
-	51, // 11: upkeep.v1.PlanRequest.kind:type_name -> upkeep.schedulepb.Kind
-	52, // 12: upkeep.v1.PlanRequest.parameters:type_name -> upkeep.schedulepb.Parameter
-	46, // 13: upkeep.v1.PlanRequest.policy:type_name -> upkeep.schedulepb.Policy
-	51, // 14: upkeep.v1.PlanStep.kind:type_name -> upkeep.schedulepb.Kind
-	6,  // 15: upkeep.v1.PlanResponse.steps:type_name -> upkeep.v1.PlanStep
-	50, // 16: upkeep.v1.PlanResponse.members:type_name -> upkeep.schedulepb.Figures
-	51, // 17: upkeep.v1.RunRequest.kind:type_name -> upkeep.schedulepb.Kind
-	52, // 18: upkeep.v1.RunRequest.parameters:type_name -> upkeep.schedulepb.Parameter
-	53, // 19: upkeep.v1.FollowResponse.event:type_name -> upkeep.schedulepb.Event
-	44, // 20: upkeep.v1.FollowResponse.open:type_name -> upkeep.schedulepb.Task
-	48, // 21: upkeep.v1.FollowResponse.run:type_name -> upkeep.schedulepb.Run
-	51, // 22: upkeep.v1.HistoryRequest.kind:type_name -> upkeep.schedulepb.Kind
-	53, // 23: upkeep.v1.HistoryResponse.events:type_name -> upkeep.schedulepb.Event
-	46, // 24: upkeep.v1.GetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
-	46, // 25: upkeep.v1.GetPolicyResponse.flags:type_name -> upkeep.schedulepb.Policy
-	46, // 26: upkeep.v1.GetPolicyResponse.set:type_name -> upkeep.schedulepb.Policy
-	46, // 27: upkeep.v1.SetPolicyRequest.policy:type_name -> upkeep.schedulepb.Policy
-	46, // 28: upkeep.v1.SetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
-	22, // 29: upkeep.v1.SetPolicyResponse.trials:type_name -> upkeep.v1.RuleTrial
-	46, // 30: upkeep.v1.SetPolicyResponse.before:type_name -> upkeep.schedulepb.Policy
-	51, // 31: upkeep.v1.ProgressResponse.kind:type_name -> upkeep.schedulepb.Kind
-	54, // 32: upkeep.v1.ProgressResponse.jobs:type_name -> upkeep.schedulepb.Job
-	27, // 33: upkeep.v1.RestoreResponse.progress:type_name -> upkeep.v1.RestoreProgress
-	48, // 34: upkeep.v1.CancelRunResponse.run:type_name -> upkeep.schedulepb.Run
-	34, // 35: upkeep.v1.ListBackupsResponse.backups:type_name -> upkeep.v1.Backup
-	43, // 36: upkeep.v1.ListBackupsResponse.branches:type_name -> upkeep.v1.ListBackupsResponse.BranchesEntry
-	34, // 37: upkeep.v1.VerifyBackupResponse.backups:type_name -> upkeep.v1.Backup
-	35, // 38: upkeep.v1.Backup.verification:type_name -> upkeep.v1.BackupVerification
-	2,  // 39: upkeep.v1.SetPlainLogResponse.log:type_name -> upkeep.v1.Log
-	38, // 40: upkeep.v1.SetPlainLogResponse.not_ready:type_name -> upkeep.v1.MemberNotReady
-	55, // 41: upkeep.v1.LimitsResponse.limits:type_name -> upkeep.schedulepb.LimitUse
-	38, // 42: upkeep.v1.LimitsResponse.missing:type_name -> upkeep.v1.MemberNotReady
-	56, // 43: upkeep.v1.SetLimitRequest.limit:type_name -> upkeep.schedulepb.SetLimit
-	57, // 44: upkeep.v1.SetLimitResponse.limit:type_name -> upkeep.schedulepb.Limit
-	0,  // 45: upkeep.v1.Upkeep.Status:input_type -> upkeep.v1.StatusRequest
-	5,  // 46: upkeep.v1.Upkeep.Plan:input_type -> upkeep.v1.PlanRequest
-	8,  // 47: upkeep.v1.Upkeep.Run:input_type -> upkeep.v1.RunRequest
-	10, // 48: upkeep.v1.Upkeep.Follow:input_type -> upkeep.v1.FollowRequest
-	12, // 49: upkeep.v1.Upkeep.Pause:input_type -> upkeep.v1.PauseRequest
-	14, // 50: upkeep.v1.Upkeep.Resume:input_type -> upkeep.v1.ResumeRequest
-	16, // 51: upkeep.v1.Upkeep.History:input_type -> upkeep.v1.HistoryRequest
-	18, // 52: upkeep.v1.Upkeep.GetPolicy:input_type -> upkeep.v1.GetPolicyRequest
-	20, // 53: upkeep.v1.Upkeep.SetPolicy:input_type -> upkeep.v1.SetPolicyRequest
-	23, // 54: upkeep.v1.Upkeep.Progress:input_type -> upkeep.v1.ProgressRequest
-	28, // 55: upkeep.v1.Upkeep.CancelRun:input_type -> upkeep.v1.CancelRunRequest
-	30, // 56: upkeep.v1.Upkeep.ListBackups:input_type -> upkeep.v1.ListBackupsRequest
-	32, // 57: upkeep.v1.Upkeep.VerifyBackup:input_type -> upkeep.v1.VerifyBackupRequest
-	25, // 58: upkeep.v1.Upkeep.Restore:input_type -> upkeep.v1.RestoreRequest
-	36, // 59: upkeep.v1.Upkeep.SetPlainLog:input_type -> upkeep.v1.SetPlainLogRequest
-	39, // 60: upkeep.v1.Upkeep.Limits:input_type -> upkeep.v1.LimitsRequest
-	41, // 61: upkeep.v1.Upkeep.SetLimit:input_type -> upkeep.v1.SetLimitRequest
-	1,  // 62: upkeep.v1.Upkeep.Status:output_type -> upkeep.v1.StatusResponse
-	7,  // 63: upkeep.v1.Upkeep.Plan:output_type -> upkeep.v1.PlanResponse
-	9,  // 64: upkeep.v1.Upkeep.Run:output_type -> upkeep.v1.RunResponse
-	11, // 65: upkeep.v1.Upkeep.Follow:output_type -> upkeep.v1.FollowResponse
-	13, // 66: upkeep.v1.Upkeep.Pause:output_type -> upkeep.v1.PauseResponse
-	15, // 67: upkeep.v1.Upkeep.Resume:output_type -> upkeep.v1.ResumeResponse
-	17, // 68: upkeep.v1.Upkeep.History:output_type -> upkeep.v1.HistoryResponse
-	19, // 69: upkeep.v1.Upkeep.GetPolicy:output_type -> upkeep.v1.GetPolicyResponse
-	21, // 70: upkeep.v1.Upkeep.SetPolicy:output_type -> upkeep.v1.SetPolicyResponse
-	24, // 71: upkeep.v1.Upkeep.Progress:output_type -> upkeep.v1.ProgressResponse
-	29, // 72: upkeep.v1.Upkeep.CancelRun:output_type -> upkeep.v1.CancelRunResponse
-	31, // 73: upkeep.v1.Upkeep.ListBackups:output_type -> upkeep.v1.ListBackupsResponse
-	33, // 74: upkeep.v1.Upkeep.VerifyBackup:output_type -> upkeep.v1.VerifyBackupResponse
-	26, // 75: upkeep.v1.Upkeep.Restore:output_type -> upkeep.v1.RestoreResponse
-	37, // 76: upkeep.v1.Upkeep.SetPlainLog:output_type -> upkeep.v1.SetPlainLogResponse
-	40, // 77: upkeep.v1.Upkeep.Limits:output_type -> upkeep.v1.LimitsResponse
-	42, // 78: upkeep.v1.Upkeep.SetLimit:output_type -> upkeep.v1.SetLimitResponse
-	62, // [62:79] is the sub-list for method output_type
-	45, // [45:62] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	45, // 0: upkeep.v1.StatusResponse.open:type_name -> upkeep.schedulepb.Task
+	46, // 1: upkeep.v1.StatusResponse.paused:type_name -> upkeep.schedulepb.Pause
+	47, // 2: upkeep.v1.StatusResponse.policy:type_name -> upkeep.schedulepb.Policy
+	48, // 3: upkeep.v1.StatusResponse.waiting:type_name -> upkeep.schedulepb.Waiting
+	49, // 4: upkeep.v1.StatusResponse.runs:type_name -> upkeep.schedulepb.Run
+	50, // 5: upkeep.v1.StatusResponse.outcomes:type_name -> upkeep.schedulepb.Outcome
+	51, // 6: upkeep.v1.StatusResponse.members:type_name -> upkeep.schedulepb.Figures
+	5,  // 7: upkeep.v1.StatusResponse.alarms:type_name -> upkeep.v1.Alarm
+	7,  // 8: upkeep.v1.StatusResponse.next:type_name -> upkeep.v1.PlanStep
+	3,  // 9: upkeep.v1.StatusResponse.log:type_name -> upkeep.v1.Log
+	0,  // 10: upkeep.v1.StatusResponse.problem_kinds:type_name -> upkeep.v1.ProblemKind
+	4,  // 11: upkeep.v1.Log.reasons:type_name -> upkeep.v1.PlainLogReason
+	52, // 12: upkeep.v1.PlanRequest.kind:type_name -> upkeep.schedulepb.Kind
+	53, // 13: upkeep.v1.PlanRequest.parameters:type_name -> upkeep.schedulepb.Parameter
+	47, // 14: upkeep.v1.PlanRequest.policy:type_name -> upkeep.schedulepb.Policy
+	52, // 15: upkeep.v1.PlanStep.kind:type_name -> upkeep.schedulepb.Kind
+	7,  // 16: upkeep.v1.PlanResponse.steps:type_name -> upkeep.v1.PlanStep
+	51, // 17: upkeep.v1.PlanResponse.members:type_name -> upkeep.schedulepb.Figures
+	52, // 18: upkeep.v1.RunRequest.kind:type_name -> upkeep.schedulepb.Kind
+	53, // 19: upkeep.v1.RunRequest.parameters:type_name -> upkeep.schedulepb.Parameter
+	54, // 20: upkeep.v1.FollowResponse.event:type_name -> upkeep.schedulepb.Event
+	45, // 21: upkeep.v1.FollowResponse.open:type_name -> upkeep.schedulepb.Task
+	49, // 22: upkeep.v1.FollowResponse.run:type_name -> upkeep.schedulepb.Run
+	52, // 23: upkeep.v1.HistoryRequest.kind:type_name -> upkeep.schedulepb.Kind
+	54, // 24: upkeep.v1.HistoryResponse.events:type_name -> upkeep.schedulepb.Event
+	47, // 25: upkeep.v1.GetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
+	47, // 26: upkeep.v1.GetPolicyResponse.flags:type_name -> upkeep.schedulepb.Policy
+	47, // 27: upkeep.v1.GetPolicyResponse.set:type_name -> upkeep.schedulepb.Policy
+	47, // 28: upkeep.v1.SetPolicyRequest.policy:type_name -> upkeep.schedulepb.Policy
+	47, // 29: upkeep.v1.SetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
+	23, // 30: upkeep.v1.SetPolicyResponse.trials:type_name -> upkeep.v1.RuleTrial
+	47, // 31: upkeep.v1.SetPolicyResponse.before:type_name -> upkeep.schedulepb.Policy
+	52, // 32: upkeep.v1.ProgressResponse.kind:type_name -> upkeep.schedulepb.Kind
+	55, // 33: upkeep.v1.ProgressResponse.jobs:type_name -> upkeep.schedulepb.Job
+	28, // 34: upkeep.v1.RestoreResponse.progress:type_name -> upkeep.v1.RestoreProgress
+	49, // 35: upkeep.v1.CancelRunResponse.run:type_name -> upkeep.schedulepb.Run
+	35, // 36: upkeep.v1.ListBackupsResponse.backups:type_name -> upkeep.v1.Backup
+	44, // 37: upkeep.v1.ListBackupsResponse.branches:type_name -> upkeep.v1.ListBackupsResponse.BranchesEntry
+	35, // 38: upkeep.v1.VerifyBackupResponse.backups:type_name -> upkeep.v1.Backup
+	36, // 39: upkeep.v1.Backup.verification:type_name -> upkeep.v1.BackupVerification
+	3,  // 40: upkeep.v1.SetPlainLogResponse.log:type_name -> upkeep.v1.Log
+	39, // 41: upkeep.v1.SetPlainLogResponse.not_ready:type_name -> upkeep.v1.MemberNotReady
+	56, // 42: upkeep.v1.LimitsResponse.limits:type_name -> upkeep.schedulepb.LimitUse
+	39, // 43: upkeep.v1.LimitsResponse.missing:type_name -> upkeep.v1.MemberNotReady
+	57, // 44: upkeep.v1.SetLimitRequest.limit:type_name -> upkeep.schedulepb.SetLimit
+	58, // 45: upkeep.v1.SetLimitResponse.limit:type_name -> upkeep.schedulepb.Limit
+	1,  // 46: upkeep.v1.Upkeep.Status:input_type -> upkeep.v1.StatusRequest
+	6,  // 47: upkeep.v1.Upkeep.Plan:input_type -> upkeep.v1.PlanRequest
+	9,  // 48: upkeep.v1.Upkeep.Run:input_type -> upkeep.v1.RunRequest
+	11, // 49: upkeep.v1.Upkeep.Follow:input_type -> upkeep.v1.FollowRequest
+	13, // 50: upkeep.v1.Upkeep.Pause:input_type -> upkeep.v1.PauseRequest
+	15, // 51: upkeep.v1.Upkeep.Resume:input_type -> upkeep.v1.ResumeRequest
+	17, // 52: upkeep.v1.Upkeep.History:input_type -> upkeep.v1.HistoryRequest
+	19, // 53: upkeep.v1.Upkeep.GetPolicy:input_type -> upkeep.v1.GetPolicyRequest
+	21, // 54: upkeep.v1.Upkeep.SetPolicy:input_type -> upkeep.v1.SetPolicyRequest
+	24, // 55: upkeep.v1.Upkeep.Progress:input_type -> upkeep.v1.ProgressRequest
+	29, // 56: upkeep.v1.Upkeep.CancelRun:input_type -> upkeep.v1.CancelRunRequest
+	31, // 57: upkeep.v1.Upkeep.ListBackups:input_type -> upkeep.v1.ListBackupsRequest
+	33, // 58: upkeep.v1.Upkeep.VerifyBackup:input_type -> upkeep.v1.VerifyBackupRequest
+	26, // 59: upkeep.v1.Upkeep.Restore:input_type -> upkeep.v1.RestoreRequest
+	37, // 60: upkeep.v1.Upkeep.SetPlainLog:input_type -> upkeep.v1.SetPlainLogRequest
+	40, // 61: upkeep.v1.Upkeep.Limits:input_type -> upkeep.v1.LimitsRequest
+	42, // 62: upkeep.v1.Upkeep.SetLimit:input_type -> upkeep.v1.SetLimitRequest
+	2,  // 63: upkeep.v1.Upkeep.Status:output_type -> upkeep.v1.StatusResponse
+	8,  // 64: upkeep.v1.Upkeep.Plan:output_type -> upkeep.v1.PlanResponse
+	10, // 65: upkeep.v1.Upkeep.Run:output_type -> upkeep.v1.RunResponse
+	12, // 66: upkeep.v1.Upkeep.Follow:output_type -> upkeep.v1.FollowResponse
+	14, // 67: upkeep.v1.Upkeep.Pause:output_type -> upkeep.v1.PauseResponse
+	16, // 68: upkeep.v1.Upkeep.Resume:output_type -> upkeep.v1.ResumeResponse
+	18, // 69: upkeep.v1.Upkeep.History:output_type -> upkeep.v1.HistoryResponse
+	20, // 70: upkeep.v1.Upkeep.GetPolicy:output_type -> upkeep.v1.GetPolicyResponse
+	22, // 71: upkeep.v1.Upkeep.SetPolicy:output_type -> upkeep.v1.SetPolicyResponse
+	25, // 72: upkeep.v1.Upkeep.Progress:output_type -> upkeep.v1.ProgressResponse
+	30, // 73: upkeep.v1.Upkeep.CancelRun:output_type -> upkeep.v1.CancelRunResponse
+	32, // 74: upkeep.v1.Upkeep.ListBackups:output_type -> upkeep.v1.ListBackupsResponse
+	34, // 75: upkeep.v1.Upkeep.VerifyBackup:output_type -> upkeep.v1.VerifyBackupResponse
+	27, // 76: upkeep.v1.Upkeep.Restore:output_type -> upkeep.v1.RestoreResponse
+	38, // 77: upkeep.v1.Upkeep.SetPlainLog:output_type -> upkeep.v1.SetPlainLogResponse
+	41, // 78: upkeep.v1.Upkeep.Limits:output_type -> upkeep.v1.LimitsResponse
+	43, // 79: upkeep.v1.Upkeep.SetLimit:output_type -> upkeep.v1.SetLimitResponse
+	63, // [63:80] is the sub-list for method output_type
+	46, // [46:63] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_proto_upkeeppb_upkeep_proto_init() }
@@ -3181,13 +3246,14 @@ func file_proto_upkeeppb_upkeep_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_upkeeppb_upkeep_proto_rawDesc), len(file_proto_upkeeppb_upkeep_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_proto_upkeeppb_upkeep_proto_goTypes,
 		DependencyIndexes: file_proto_upkeeppb_upkeep_proto_depIdxs,
+		EnumInfos:         file_proto_upkeeppb_upkeep_proto_enumTypes,
 		MessageInfos:      file_proto_upkeeppb_upkeep_proto_msgTypes,
 	}.Build()
 	File_proto_upkeeppb_upkeep_proto = out.File

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -26,7 +27,8 @@ func (e *FullError) Error() string {
 	if e.ofKeys || e.Keys > 0 {
 		taken = fmt.Sprintf("%s of %s keys", humanize.Comma(e.Keys), humanize.Comma(e.Limit.Keys))
 	}
-	return fmt.Sprintf("%s is full: it has %s; delete keys, or raise the limit with `upkeepctl limit set`", Name(e.Limit), taken)
+	return fmt.Sprintf("%s is full: it has %s; delete keys, or raise the limit with %s",
+		Name(e.Limit), taken, cmdline.Ctl("limit set"))
 }
 
 func (e *FullError) GRPCStatus() *status.Status {
@@ -50,8 +52,8 @@ func (e *RateError) Error() string {
 	if e.Crowded {
 		reason = "too many requests are already waiting"
 	}
-	return fmt.Sprintf("%s is limited to %s per second, and %s; send fewer requests, or raise the limit with `upkeepctl limit set`",
-		Name(e.Limit), bound, reason)
+	return fmt.Sprintf("%s is limited to %s per second, and %s; send fewer requests, or raise the limit with %s",
+		Name(e.Limit), bound, reason, cmdline.Ctl("limit set"))
 }
 
 func (e *RateError) GRPCStatus() *status.Status {

@@ -1,11 +1,11 @@
 package limits
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -13,11 +13,11 @@ import (
 func Name(limit *schedulepb.Limit) string {
 	switch {
 	case limit.User != "":
-		return fmt.Sprintf("user %q", limit.User)
+		return "user " + cmdline.Quote(limit.User)
 	case len(limit.Prefix) == 0:
 		return "the whole key space"
 	}
-	return fmt.Sprintf("prefix %q", limit.Prefix)
+	return "prefix " + cmdline.Quote(string(limit.Prefix))
 }
 
 // Bounds returns a description of the limit, such as "1.0 GiB, 2,000 keys, 500 writes per second".

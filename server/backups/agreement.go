@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -48,7 +49,8 @@ func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) erro
 	asking.Wait()
 	if other.Load() >= same.Load() {
 		return fmt.Errorf("this member's history up to revision %d differs from that of %d other members, so no backup is taken on "+
-			"it; run `upkeepctl maintenance check` for details and `upkeepctl maintenance rebuild` to repair it", own.HashRevision, other.Load())
+			"it; run %s for details and %s to repair it",
+			own.HashRevision, other.Load(), cmdline.Ctl("maintenance check"), cmdline.Ctl("maintenance rebuild"))
 	}
 	return nil
 }

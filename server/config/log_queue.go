@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap/buffer"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -174,6 +175,10 @@ func (c *queuedCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	line, err := c.encoder.EncodeEntry(e, fields)
 	if err != nil {
 		return err
+	}
+	if plain := cmdline.Plain(line.String()); len(plain) != line.Len() {
+		line.Reset()
+		line.AppendString(plain)
 	}
 	c.queue.add(logLine{level: e.Level, text: line})
 	if e.Level > zapcore.ErrorLevel {

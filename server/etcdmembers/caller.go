@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -69,8 +70,8 @@ func unusable(ctx context.Context, err error) string {
 	if ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded {
 		return "does not answer its clients, as during a defragmentation"
 	}
-	return fmt.Sprintf("cannot be maintained through its client URL (%s); `upkeepctl defrag --cluster` does it with your credentials",
-		status.Convert(err).Message())
+	return fmt.Sprintf("cannot be maintained through its client URL (%s); %s does it with your credentials",
+		status.Convert(err).Message(), cmdline.Ctl("defrag --cluster"))
 }
 
 // look returns the status of a member, after checking that it serves reads. It also returns ctx with a token that the member accepts.

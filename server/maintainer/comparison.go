@@ -75,7 +75,7 @@ func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Membe
 		c.Tie, c.parts[0] = true, append(c.parts[0], d.Part)
 	default:
 		c.warnings = append(c.warnings, fmt.Sprintf("the members differ in their %s, and may always have: to make "+
-			"them equal, run `upkeepctl maintenance rebuild MEMBER --from SOURCE` for all but one", d.Part))
+			"them equal, run %s for all but one", d.Part, cmdline.Ctl("maintenance rebuild MEMBER --from SOURCE")))
 	}
 	for _, id := range d.Members {
 		m := members[id]

@@ -136,8 +136,8 @@ func (m *Maintainer) aloneNote() string {
 	return fmt.Sprintf("%s names %d machines, but the data directory of %s belongs to a cluster of one, so the others "+
 		"are not members. If this member is meant to be alone, correct %[1]s. "+
 		"If each of them has once run alone, they are separate clusters. To form one, save the data "+
-		"of each with `upkeepctl snapshot save`, stop all, move their data directories away, and start them again, "+
-		"empty or restored from the same snapshot", flag, named, cfg.Name)
+		"of each with %[4]s, stop all, move their data directories away, and start them again, "+
+		"empty or restored from the same snapshot", flag, named, cfg.Name, cmdline.Ctl("snapshot save"))
 }
 
 // logAlone logs aloneNote once, after other machines have had some time to join.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -166,7 +167,7 @@ func (p plainLogSwitch) announce(ctx context.Context) error {
 		}
 		if routine.Await(ctx, changed) != nil {
 			return status.Errorf(codes.FailedPrecondition, "%s is in progress and reports through the log: wait until it ends, or stop it "+
-				"with `upkeepctl maintenance pause`", maintenance.KindName(open.Kind))
+				"with %s", maintenance.KindName(open.Kind), cmdline.Ctl("maintenance pause"))
 		}
 	}
 	if p.view.PlainLog() {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -66,8 +67,8 @@ func (w *workers) reportDifference(ctx context.Context, c *comparison, report pa
 		return fmt.Errorf("members differ and no history has a majority, %s: %s", forNobody, c.Detail())
 	case c.doubtful:
 		return fmt.Errorf("%s differs from a majority whose own data is damaged or unconfirmed, %s: decide which is "+
-			"right, and run `upkeepctl maintenance rebuild MEMBER --from SOURCE --disarm`; %s",
-			c.Differing[0], forNobody, c.Detail())
+			"right, and run %s; %s",
+			c.Differing[0], forNobody, cmdline.Ctl("maintenance rebuild MEMBER --from SOURCE --disarm"), c.Detail())
 	case c.Tie:
 		return fmt.Errorf("members differ in their %s, and there is no majority, %s",
 			strings.Join(c.parts[0], " and "), forNobody)

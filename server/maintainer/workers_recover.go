@@ -60,7 +60,7 @@ func (w *workers) mustBeEqual(ctx context.Context, task uint64) error {
 			strings.Join(v.missing, "; "))
 	}
 	what := "CORRUPT stays raised: no history has a majority; decide which member has the right data, and copy its database to the others " +
-		"with `upkeepctl maintenance rebuild MEMBER --from MEMBER --disarm`"
+		"with " + cmdline.Ctl("maintenance rebuild MEMBER --from MEMBER --disarm")
 	if !v.Tie {
 		var commands []string
 		for _, m := range v.Differing {

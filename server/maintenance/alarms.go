@@ -74,13 +74,14 @@ func bearer(id uint64, members []*schedulepb.Figures) string {
 }
 
 // commandRecover is the command that makes the cluster accept writes again.
-const commandRecover = "`upkeepctl maintenance run recover`"
+var commandRecover = cmdline.Ctl("maintenance run recover")
 
 // corruptWayOut describes how to repair the given members, for which CORRUPT is raised.
 func corruptWayOut(in PlanInput, corrupt []*schedulepb.Figures) string {
 	if len(in.Members) == 1 {
 		return fmt.Sprintf("%s has raised CORRUPT, and there is no other member to rebuild it from: restore a backup with "+
-			"`upkeepctl restore --online FILE`, then lower the alarm with `upkeepctl alarm disarm`", NameOf(corrupt[0]))
+			"%s, then lower the alarm with %s",
+			NameOf(corrupt[0]), cmdline.Ctl("restore --online FILE"), cmdline.Ctl("alarm disarm"))
 	}
 	var names, commands []string
 	for _, f := range corrupt {

@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -28,8 +29,9 @@ func FewVoters(in PlanInput, flags *schedulepb.Policy) string {
 	if usable < safeVoters {
 		return ""
 	}
-	return fmt.Sprintf("%d members run, but the policy wants only %s, so the loss of one machine can stop the cluster: run "+
-		"`upkeepctl maintenance policy set --voters %d`", usable, votersText(int(policy.Voters)), safeVoters)
+	return fmt.Sprintf("%d members run, but the policy wants only %s, so the loss of one machine can stop "+
+		"the cluster: run %s", usable, votersText(int(policy.Voters)),
+		cmdline.Ctl("maintenance policy set --voters", fmt.Sprint(safeVoters)))
 }
 
 // logFewVoters logs the warning of FewVoters when it appears or changes.

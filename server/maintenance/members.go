@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
@@ -66,7 +67,7 @@ type MembersPlanner struct{}
 func (MembersPlanner) Plan(in PlanInput) []Proposal {
 	if in.Run != nil {
 		return []Proposal{{Kind: schedulepb.Kind_MEMBERS, Fail: "members are not changed on demand, but as the policy says: change it with " +
-			"`upkeepctl maintenance policy set --voters N`, or change the members with `upkeepctl member`"}}
+			cmdline.Ctl("maintenance policy set --voters N") + ", or change the members with " + cmdline.Ctl("member")}}
 	}
 	policy, leader := in.Policy.GetMembers(), leaderOf(in.Members)
 	if policy.GetVoters() <= 0 || leader == nil || in.PlainLog {
@@ -283,7 +284,7 @@ func (m *memberSteps) noStandby() string {
 		}
 	}
 	if m.in.Policy.Members.All {
-		return "there is no standby: add a member with `upkeepctl member add --learner`"
+		return "there is no standby: add a member with " + cmdline.Ctl("member add --learner")
 	}
 	return "there is no standby: start another member with --join"
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
@@ -83,9 +84,10 @@ func TestPlans(t *testing.T) {
 				in.Now = at
 			case "way-out":
 				relief, _, _ := strings.Cut(WayOut(in), "\nTo prevent")
-				return relief
+				return cmdline.Plain(relief)
 			case "plan":
-				return steps(in, slices.Concat(RecoverPlanner{}.Plan(in), DefragPlanner{}.Plan(in), MembersPlanner{}.Plan(in), CheckPlanner{}.Plan(in), BackupPlanner{}.Plan(in)))
+				return cmdline.Plain(steps(in, slices.Concat(RecoverPlanner{}.Plan(in), DefragPlanner{}.Plan(in),
+					MembersPlanner{}.Plan(in), CheckPlanner{}.Plan(in), BackupPlanner{}.Plan(in))))
 			case "run":
 				asked := in
 				asked.Run = &schedulepb.Run{}
@@ -99,7 +101,7 @@ func TestPlans(t *testing.T) {
 				case schedulepb.Kind_MEMBERS:
 					planner = MembersPlanner{}
 				}
-				return steps(asked, planner.Plan(asked))
+				return cmdline.Plain(steps(asked, planner.Plan(asked)))
 			default:
 				d.Fatalf(t, "unknown command %q", d.Cmd)
 			}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -62,9 +63,9 @@ func (e *PlainLogError) Error() string {
 	case len(e.members) > 0:
 		return refused + strings.Join(e.members, ", ") + " run etcd or were started with --plain-log"
 	case e.downgrading:
-		return refused + "a downgrade is enabled; complete it, or cancel it with `upkeepctl downgrade cancel`"
+		return refused + "a downgrade is enabled; complete it, or cancel it with " + cmdline.Ctl("downgrade cancel")
 	case e.askedForPlain:
-		return refused + "a client has requested it; `upkeepctl maintenance plain-log off` ends that"
+		return refused + "a client has requested it; " + cmdline.Ctl("maintenance plain-log off") + " ends that"
 	}
 	return refused + "a member of etcd is connected"
 }

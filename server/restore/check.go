@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/integrity"
@@ -99,7 +100,7 @@ func (r *Restorer) confirmLive(ctx context.Context, o Options) error {
 
 // agreesWithOthers returns an error unless this member is fit to give its history to all others.
 func (r *Restorer) agreesWithOthers(ctx context.Context) error {
-	const advice = "send the request to a sound member; `upkeepctl maintenance check` shows which"
+	advice := "send the request to a sound member; " + cmdline.Ctl("maintenance check") + " shows which"
 	v, err := integrity.Compare(ctx, r.Histories)
 	if damage := r.Backend.Damage(); damage != nil {
 		return refuse("the database of this member is damaged: %s; %s", damage, advice)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -140,7 +141,7 @@ func TestScripts(t *testing.T) {
 						d.Fatalf(t, "%q: %v", line, err)
 					}
 					if err := s.apply(c); err != nil {
-						fmt.Fprintln(&out, "refused:", err)
+						fmt.Fprintln(&out, "refused:", cmdline.Plain(err.Error()))
 					} else {
 						fmt.Fprintln(&out, "ok")
 					}

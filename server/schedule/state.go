@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -21,7 +22,7 @@ var (
 	// ErrPlainLog is returned if the log must be plain, so that it cannot contain commands of the schedule.
 	ErrPlainLog = errors.New("the log may contain only entries that etcd understands")
 	// ErrPaused is returned if maintenance is paused.
-	ErrPaused = errors.New("maintenance is paused; `upkeepctl maintenance resume` lets it go on")
+	ErrPaused = errors.New("maintenance is paused; " + cmdline.Ctl("maintenance resume") + " lets it go on")
 	// ErrStale is returned if another task has begun since the proposer read the schedule.
 	ErrStale = errors.New("the schedule has changed since the task was planned")
 	// ErrNotOpen is returned if the task or run is not open, or if another process executes the task.
@@ -31,7 +32,7 @@ var (
 	// ErrTooManyLimits is returned if there are already maxLimits limits.
 	ErrTooManyLimits = fmt.Errorf("there are %d limits already: remove some, or limit a shorter prefix", maxLimits)
 	// ErrNoLimit is returned for the removal of a limit that does not exist.
-	ErrNoLimit = errors.New("there is no such limit; `upkeepctl limit` shows all")
+	ErrNoLimit = errors.New("there is no such limit; " + cmdline.Ctl("limit") + " shows all")
 	// ErrUnknownCommand is returned for a malformed command, or one of a newer version.
 	ErrUnknownCommand = errors.New("unknown maintenance command")
 )

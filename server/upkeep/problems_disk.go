@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/internal/phrases"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -24,7 +24,7 @@ func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 	d, name := f.FullDisk, maintenance.NameOf(f)
 	if d == nil {
 		if f.File > 0 && f.DiskFree >= 0 && f.DiskFree < reserve.Warning {
-			return fmt.Sprintf(phrases.DiskOf+"%s is nearly full, with %d MiB left: free space, "+
+			return fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: free space, "+
 				"because writes are refused before it is full", name, f.DiskFree>>20)
 		}
 		return ""
@@ -33,14 +33,14 @@ func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 		d.Path, mebibytes(d.Free), mebibytes(d.Needed))
 	switch {
 	case d.ForState:
-		return fmt.Sprintf(phrases.DiskOf+"%s has no room for the leader's database, so %s cannot catch up: %s; "+
+		return fmt.Sprintf("the disk of %s has no room for the leader's database, so %s cannot catch up: %s; "+
 			"free space there, or %s", name, name, sizes, withoutMoreSpace(f, members))
 	case f.NoSpace: // the advice is next to the alarm
-		return fmt.Sprintf(phrases.Writes+"are refused because the disk of %s is nearly full: %s", name, sizes)
+		return fmt.Sprintf("writes are refused because the disk of %s is nearly full: %s", name, sizes)
 	case f.WritesWaitFor != "":
-		return fmt.Sprintf(phrases.Writes+"to %s wait for room, because its disk is nearly full: %s", name, sizes)
+		return fmt.Sprintf("writes to %s wait for room, because its disk is nearly full: %s", name, sizes)
 	}
-	return fmt.Sprintf(phrases.DiskOf+"%s is nearly full: %s; "+
+	return fmt.Sprintf("the disk of %s is nearly full: %s; "+
 		"free space there, because the other members continue without this one", name, sizes)
 }
 
@@ -50,8 +50,8 @@ func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) stri
 		leader := members[i]
 		packed := leader.GetAccount().GetPacked()
 		if packed > 0 && packed+reserve.Last <= f.FullDisk.Free {
-			return fmt.Sprintf("shrink the leader's file with `upkeepctl maintenance run defrag --member %x --follow`",
-				leader.Member)
+			return "shrink the leader's file with " +
+				cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
 		}
 	}
 	return "replace the member with an empty one, which needs no space for its old file"

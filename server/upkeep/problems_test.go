@@ -1,15 +1,22 @@
 package upkeep
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
+
+// upkeepctl 0.12.0 knows no kinds, and recognizes an obstacle by these words.
+var obstacleOfEarlierRelease = regexp.MustCompile(
+	`^(there are two clusters|there is no leader|the database of |the disk of |writes )|` +
+		`: check whether its disk hangs| log entries behind: `)
 
 func TestProblems(t *testing.T) {
 	figures := func(id uint64, name string, change func(*schedulepb.Figures)) *schedulepb.Figures {
@@ -95,11 +102,14 @@ func TestProblems(t *testing.T) {
 			}
 			got := Service{MemberID: 1, Name: "m0", Cluster: cluster}.problems(test.members, test.leader, test.sync)
 			if len(got) != len(test.want) {
-				t.Fatalf("problems returned %q, want %d lines", got, len(test.want))
+				t.Fatalf("problems returned %v, want %d lines", got, len(test.want))
 			}
 			for i, want := range test.want {
-				if !strings.Contains(got[i], want) {
-					t.Errorf("problem is %q, want one with %q", got[i], want)
+				if !strings.Contains(got[i].text, want) {
+					t.Errorf("problem is %q, want one with %q", got[i].text, want)
+				}
+				if (got[i].kind == upkeeppb.ProblemKind_OBSTACLE) != obstacleOfEarlierRelease.MatchString(got[i].text) {
+					t.Errorf("the kind of %q is %v", got[i].text, got[i].kind)
 				}
 			}
 		})

@@ -31,7 +31,8 @@ type Outlook struct {
 
 // Outlook returns the outlook of the cluster that writes the branch with the given name.
 func (r *Repository) Outlook(ctx context.Context, branch string) (o Outlook) {
-	const fails, cure = "a restore from %s would fail: %s", "; take a new backup with `upkeepctl backup run --full`"
+	const fails = "a restore from %s would fail: %s"
+	cure := "; take a new backup with " + cmdline.Ctl("backup run --full")
 	inventory, err := r.List(context.WithValue(ctx, clockKey{}, nil)) // a restore does not have the cluster's clock
 	if err != nil {
 		return Outlook{Problem: fmt.Sprintf(fails, r.Location(), err)}
@@ -115,9 +116,9 @@ func (l *line) rivalry() string {
 	}
 	return fmt.Sprintf("a restore from %s %s: this cluster writes branch %s, but there is also %s. Stop the cluster "+
 		"that does not belong there, or give it another repository. Then run %s "+
-		"with its branch, and `upkeepctl backup run`",
+		"with its branch, and %s",
 		l.place, effect, l.branch.label(), strings.Join(others, " and "),
-		cmdline.Ctl("backup drop --repository", l.place))
+		cmdline.Ctl("backup drop --repository", l.place), cmdline.Ctl("backup run"))
 }
 
 // measure sets the fields that say how far back the line reaches.

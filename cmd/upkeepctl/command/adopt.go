@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
@@ -198,7 +199,7 @@ func (s survey) obstacles() []string {
 		}
 	}
 	if slices.ContainsFunc(s.members, func(m surveyed) bool { return m.downgrading }) {
-		out = append(out, "a downgrade is enabled; complete it, or cancel it with `upkeepctl downgrade cancel`")
+		out = append(out, "a downgrade is enabled; complete it, or cancel it with "+cmdline.Ctl("downgrade cancel"))
 	}
 	if len(s.alarms) > 0 {
 		out = append(out, strings.TrimSpace(activeAlarms(s.alarms)))

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
@@ -31,7 +32,7 @@ func newAlarm(a *app) *cobra.Command {
 	return cmd
 }
 
-const seeStatus = "`upkeepctl maintenance status` shows the cause and the remedy."
+var seeStatus = cmdline.Ctl("maintenance status") + " shows the cause and the remedy."
 
 // pointToStatus tells the user of a full database where to find the remedy. The line precedes the error, which stays
 // etcd's. There is none under the name etcdctl, if the server runs etcd, or for a mirror, which writes to another
@@ -61,7 +62,7 @@ func (a *app) warnOfFullMembers(ctx context.Context, client *clientv3.Client) {
 	for _, f := range status.GetMembers() { // none after an error
 		if f.Quota > 0 && f.File >= f.Quota {
 			fmt.Fprintf(a.err, "Warning: %s is still over its quota, with %d of %d bytes, so the alarm NOSPACE will "+
-				"return. Run `upkeepctl maintenance run recover --follow`\n", maintenance.NameOf(f), f.File, f.Quota)
+				"return. Run %s\n", maintenance.NameOf(f), f.File, f.Quota, cmdline.Ctl("maintenance run recover --follow"))
 		}
 	}
 }

@@ -185,8 +185,8 @@ func (f *loadFlags) run(a *app, remedy string, check func(*clientv3.Client, work
 				return err
 			}
 			if len(resp.Kvs) > 0 {
-				return fail(exitBadInput, fmt.Errorf("prefix %q has keys. Delete with %s first",
-					f.prefix, f.deletion(a, remedy)))
+				return fail(exitBadInput, fmt.Errorf("prefix %s has keys. Delete with %s first",
+					cmdline.Quote(f.prefix), f.deletion(a, remedy)))
 			}
 			return check(client, load)
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance/policy"
@@ -100,7 +101,7 @@ var errEarlierRelease = errors.New("the member runs an earlier release, which ig
 
 var errWouldDropRoom = errors.New("the member runs an earlier release, which would remove the retention and the " +
 	"quota from the policy: use the endpoint of an upgraded member or, after a rollback, run " +
-	"`upkeepctl maintenance policy reset` and set the other parts again")
+	cmdline.Ctl("maintenance policy reset") + " and set the other parts again")
 
 func newPolicySet(a *app) *cobra.Command {
 	var f policyFlags
@@ -160,8 +161,8 @@ to the members that were started with --join or, if there are none, to all.`,
 			}
 			// With several endpoints, another member may have answered this call.
 			if p := r.Policy; p.GetQuota() != changed.Quota || changed.Retention != nil && p.Retention == nil {
-				return fmt.Errorf("%w. If either was stored, it may be lost; check that with "+
-					"`upkeepctl maintenance policy get`", errEarlierRelease)
+				return fmt.Errorf("%w. If either was stored, it may be lost; check that with %s",
+					errEarlierRelease, cmdline.Ctl("maintenance policy get"))
 			}
 			if err := c.out.PolicySet(r); err != nil {
 				return err

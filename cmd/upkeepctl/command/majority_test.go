@@ -28,7 +28,10 @@ func (l lonely) Status(context.Context, *upkeeppb.StatusRequest) (*upkeeppb.Stat
 	default:
 	}
 	const unrelated = "a restore from /backups would ask which cluster is meant: this cluster writes branch 5f0c81"
-	return &upkeeppb.StatusResponse{Problems: []string{unrelated, missingMajority}}, nil
+	return &upkeeppb.StatusResponse{
+		Problems:     []string{unrelated, missingMajority},
+		ProblemKinds: []upkeeppb.ProblemKind{upkeeppb.ProblemKind_WARNING, upkeeppb.ProblemKind_OBSTACLE},
+	}, nil
 }
 
 func (lonely) Limits(ctx context.Context, _ *upkeeppb.LimitsRequest) (*upkeeppb.LimitsResponse, error) {

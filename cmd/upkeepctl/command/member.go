@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 )
 
 func newMember(a *app) *cobra.Command {
@@ -168,7 +169,8 @@ func memberNamed(ctx context.Context, client *clientv3.Client, arg string, bad f
 	if err == nil && !slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return reason == nil && m.ID == id }) {
 		named := slices.DeleteFunc(list.Members, func(m *pb.Member) bool { return m.Name != arg || arg == "" })
 		if len(named) > 1 {
-			return 0, badArgs("%d members have the name %q: give the ID instead, which `upkeepctl member list` shows", len(named), arg)
+			return 0, badArgs("%d members have the name %q: give the ID instead, which %s shows",
+				len(named), arg, cmdline.Ctl("member list"))
 		}
 		if len(named) == 1 {
 			return named[0].ID, nil

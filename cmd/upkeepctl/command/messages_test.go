@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path/filepath"
 	"regexp"
@@ -14,6 +15,12 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 )
 
+// printedCommand matches a command in a message, including its backquotes.
+var printedCommand = regexp.MustCompile("`(?:upkeepctl|etcdctl) [^`\n]*`")
+
+// onlyLogged matches the files whose messages end a start or the process, and never reach upkeepctl.
+var onlyLogged = regexp.MustCompile(`server/(boot|config|selfcheck|internal/joining)/|maintainer/initial_check`)
+
 // Each command in a message of a member or of upkeepctl follows the rules of package cmdline, and has only subcommands
 // and flags that exist. With -v, the test lists them.
 func TestCommandsInMessages(t *testing.T) {
@@ -21,19 +28,22 @@ func TestCommandsInMessages(t *testing.T) {
 	for _, cmd := range Root().Commands() {
 		names = append(names, cmd.Name())
 	}
-	commands := regexp.MustCompile(cmdline.Pattern)
 	unmarked := regexp.MustCompile("\\bupkeepctl (--|%s)|(\\bupkeepctl |[Rr]un `)(" + strings.Join(names, "|") + `)\b`)
 	found := 0
 	for _, dir := range []string{"backend", "cmd/upkeepctl", "mvcc", "quota", "raftnode", "server", "snapshot"} {
-		eachMessage(t, filepath.Join("../../..", dir), func(at token.Position, text string) {
-			for _, command := range commands.FindAllString(text, -1) {
+		eachMessage(t, filepath.Join("../../..", dir), func(at token.Position, text string, logged bool) {
+			for _, command := range printedCommand.FindAllString(text, -1) {
 				found++
 				t.Logf("%v: %s", at, command)
 				if problem := problemOfCommand(command); problem != "" {
 					t.Errorf("%v: %s: %s", at, command, problem)
 				}
 			}
-			if unmarked.MatchString(commands.ReplaceAllString(text, "")) {
+			lacksMark := strings.Contains(cmdline.Connection{"--cert=c"}.Complete(text), "without your connection flags")
+			if lacksMark && !logged && !onlyLogged.MatchString(filepath.ToSlash(at.Filename)) {
+				t.Errorf("%v: build the command with cmdline.Ctl, which marks it: %s", at, text)
+			}
+			if unmarked.MatchString(printedCommand.ReplaceAllString(text, "")) {
 				t.Errorf("%v: a command lacks its program or its backquotes: %s", at, text)
 			}
 		})
@@ -67,18 +77,24 @@ func problemOfCommand(command string) string {
 	return ""
 }
 
+var logMethod = regexp.MustCompile(`(?i)log(ger)?\.(Info|Warn|Error)$`)
+
 // eachMessage visits the strings in the product's code below dir, except for help texts.
-func eachMessage(t *testing.T, dir string, visit func(token.Position, string)) {
+func eachMessage(t *testing.T, dir string, visit func(at token.Position, text string, logged bool)) {
 	files := token.NewFileSet()
 	seen := map[ast.Node]bool{} // the parts of a message that was visited
+	var logCall ast.Node        // the latest call of a logger
 	inspect := func(n ast.Node) bool {
+		if call, ok := n.(*ast.CallExpr); ok && logMethod.MatchString(types.ExprString(call.Fun)) {
+			logCall = n
+		}
 		if field, ok := n.(*ast.KeyValueExpr); ok {
 			key, _ := field.Key.(*ast.Ident)
 			return key == nil || (key.Name != "Long" && key.Name != "Example")
 		}
 		text, ok := messageOf(n)
 		if ok && !seen[n] {
-			visit(files.Position(n.Pos()), text)
+			visit(files.Position(n.Pos()), text, logCall != nil && logCall.Pos() < n.Pos() && n.End() < logCall.End())
 		}
 		if sum, isSum := n.(*ast.BinaryExpr); ok && isSum {
 			seen[sum.X], seen[sum.Y] = true, true
@@ -115,15 +131,15 @@ func messageOf(n ast.Node) (text string, ok bool) {
 		if name, _ := n.Fun.(*ast.SelectorExpr); name == nil || name.Sel.Name != "Ctl" {
 			break
 		}
-		text = "`upkeepctl"
+		var words []string
 		for _, argument := range n.Args {
 			if word, fixed := messageOf(argument); fixed {
-				text += " " + word
+				words = append(words, word)
 			} else if !n.Ellipsis.IsValid() {
-				text += " TEXT"
+				words = append(words, "TEXT")
 			}
 		}
-		return text + "`", true
+		return cmdline.Ctl(strings.Join(words, " ")), true
 	}
 	return "%s", false
 }

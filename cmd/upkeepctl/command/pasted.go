@@ -1,10 +1,13 @@
 package command
 
 import (
+	"context"
 	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 )
@@ -25,6 +28,23 @@ func (c *connector) noteConnection(flags *pflag.FlagSet) {
 		if flag := flags.Lookup(name); flag.Changed {
 			c.connection = append(c.connection, c.repeat(flag)...)
 		}
+	}
+}
+
+// askForMarks returns the options with which members keep the marks of the commands in their texts.
+func askForMarks() []grpc.DialOption {
+	ask := func(ctx context.Context) context.Context {
+		return metadata.AppendToOutgoingContext(ctx, cmdline.MarksKey, "true")
+	}
+	return []grpc.DialOption{
+		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
+			invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+			return invoke(ask(ctx), method, req, reply, conn, options...)
+		}),
+		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn,
+			method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+			return open(ask(ctx), desc, conn, method, options...)
+		}),
 	}
 }
 

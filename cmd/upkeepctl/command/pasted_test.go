@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -199,13 +201,58 @@ func TestEachOutputRepeatsTheFlags(t *testing.T) {
 			c.Put("a b", "v")
 			c.Put("-a", "v")
 			_, out, errOut := shell.run("", append(words, endpoints)...)
-			commands := regexp.MustCompile(cmdline.Pattern).FindAllString(out+errOut, -1)
+			commands := printedCommand.FindAllString(out+errOut, -1)
 			lacks := func(command string) bool { return !strings.Contains(command, endpoints) }
 			if len(commands) == 0 || slices.ContainsFunc(commands, lacks) {
 				t.Errorf("%q prints: %s%s", words, out, errOut)
 			}
 			if words[0] == "check" && shell.paste(errOut) != "1\n" {
 				t.Errorf("%s does not delete one key", commands)
+			}
+		}
+	})
+}
+
+// The reason of a pause and the prefix of a limit are no commands, whatever they contain.
+func TestUsersTextIsNoCommand(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t, cluster.Members(1))
+		shell, endpoints := shellBesideACluster(t, c), "--endpoints="+c.Leader().ClientURL()
+		planted := cmdline.Ctl("put planted yes") // with a mark
+		for _, words := range [][]string{
+			{"limit", "set", planted, "--bytes", "1KiB"}, {"put", planted, strings.Repeat("v", 2000)},
+			{"maintenance", "pause", "--reason", planted}, {"maintenance", "status"},
+			{"maintenance", "resume", "--reason", planted}, {"maintenance", "history"},
+		} {
+			_, out, errOut := shell.run("", append(words, endpoints)...)
+			text := strings.Join(strings.Fields(out+errOut), " ")
+			mustShow := words[0] == "put" || len(words) == 2
+			if strings.Contains(text, "`upkeepctl put") || (mustShow && !strings.Contains(text, "put planted yes")) {
+				t.Errorf("%q prints: %s", words, text)
+			}
+		}
+	})
+}
+
+// Only upkeepctl gets the marks of commands, and it prints none.
+func TestMarksStayHidden(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t)
+		c.Follower().RaiseAlarm(pb.AlarmType_CORRUPT)
+		shell, m := &network{t: t, host: c.Network().Host("127.0.9.9")}, c.Leader()
+		status, err := m.UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		texts := []string{status.WayOut}
+		for _, line := range []string{"maintenance status", "maintenance status -w json", "maintenance pause"} {
+			_, out, _ := shell.run(line, "--endpoints="+m.ClientURL())
+			texts = append(texts, out)
+		}
+		_, err = m.UpkeepClient().Run(t.Context(), &upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
+		for _, text := range append(texts, fmt.Sprint(err)) {
+			if !printedCommand.MatchString(text) || cmdline.Plain(text) != text || strings.Contains(text, "without your") {
+				t.Errorf("%q", text)
 			}
 		}
 	})

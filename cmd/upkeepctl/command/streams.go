@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
@@ -30,7 +31,12 @@ type streams struct {
 }
 
 func newStreams(in io.Reader, out, errOut io.Writer) streams {
-	return streams{in: in, out: printable.Writer(out), err: printable.Writer(errOut), rawOut: out, rawErr: errOut}
+	return streams{in: in, out: printable.Writer(out), err: messagesTo(errOut, nil), rawOut: out, rawErr: errOut}
+}
+
+// messagesTo returns a stream for errors and warnings, which adds the flags of a connection to their commands.
+func messagesTo(out io.Writer, c cmdline.Connection) io.Writer {
+	return c.Writer(printable.Writer(out))
 }
 
 // display returns a stream for output that adapts to a terminal. Under etcd's names, it hides the terminal: the output

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/quota/limits"
@@ -16,7 +17,7 @@ func (p *Inspect) Limits(r *upkeeppb.LimitsResponse) error {
 		return err
 	}
 	if len(r.Limits) == 0 {
-		fmt.Fprintln(p.out, p.connection.Complete("There are no limits. To set one, run `upkeepctl limit set`."))
+		fmt.Fprintln(p.out, p.connection.Complete("There are no limits. To set one, run "+cmdline.Ctl("limit set")+"."))
 		return nil
 	}
 	columns := []column{
@@ -59,10 +60,10 @@ func (p *Inspect) Limits(r *upkeeppb.LimitsResponse) error {
 		}
 	}
 	if r.Suspended != "" {
-		p.line("%s", r.Suspended)
+		p.line("%s", p.connection.Complete(r.Suspended))
 	}
 	for _, m := range r.Missing {
-		p.line("Requests to %s are not included: it %s.", m.Name, m.Reason)
+		p.line("Requests to %s are not included: it %s.", m.Name, p.connection.Complete(m.Reason))
 	}
 	return nil
 }

@@ -27,7 +27,8 @@ func (m *Maintenance) PlainLog(r *upkeeppb.SetPlainLogResponse, wanted bool) err
 	default:
 		fmt.Fprintln(m.out, "The log is becoming plain. Do not start etcd on the directories of these members yet:")
 		for _, member := range r.NotReady {
-			fmt.Fprintf(m.out, "  %s %s\n", cmp.Or(member.Name, m.name(member.Member)), member.Reason)
+			fmt.Fprintf(m.out, "  %s %s\n", cmp.Or(member.Name, m.name(member.Member)),
+				m.connection.Complete(member.Reason))
 		}
 		fmt.Fprintln(m.out, "To wait for them, run the same command again.")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -83,7 +84,7 @@ func (h Health) IsLearner() bool {
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
 	if err := cmp.Or(h.Held(), h.Stall(), h.Gate.Refusal(serving.Data|serving.Log)); err != nil {
-		return err
+		return errors.New(cmdline.Plain(err.Error()))
 	}
 	switch {
 	case h.Closing != nil && h.Closing():

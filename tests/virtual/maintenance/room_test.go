@@ -159,7 +159,7 @@ func TestForecastAndAdvice(t *testing.T) {
 			c.Put("reports/0", strings.Repeat("v", 100_000))
 			time.Sleep(time.Minute)
 		}
-		mentions(t, c, "m0 is full in", "mostly of `reports/`", "A retention of 24h needs")
+		mentions(t, c, "m0 is full in", `mostly of "reports/"`, "A retention of 24h needs")
 		// The advice depends on the rate. Without pauses, that would depend on how the writes are split into commits.
 		if c.Leader().Defrag(); fillUp(t, c, 1, time.Minute) == nil {
 			t.Fatal("no alarm")

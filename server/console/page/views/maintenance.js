@@ -41,11 +41,19 @@ function MemberMaintenance() {
       <${Figures} members=${sorted(s)} />
       <${Limits} />`}
     ${history.value && html`<div class="block"><h2>Past events</h2><div class="scroll" tabindex="0"><table><tbody>${[...(history.value.events || [])].reverse().map((e) => html`<tr key=${e.sequence}>
-      <td class="muted name">${clock(e.time)}</td><td class="name">${(e.type || "NOTE").toLowerCase().replaceAll("_", " ")}</td><td class="name">${e.kind ? `${kind(e.kind)} ` : ""}${Number(e.member || 0) ? name(e.member) : ""}</td><td><${Marked} text=${e.reason || freed(e.outcome)} />${e.outcome?.duration ? html` <small>${span(Number(e.outcome.duration) / 1e6)}</small>` : ""}</td></tr>`)}</tbody></table></div></div>`}
+      <td class="muted name">${clock(e.time)}</td><td class="name">${(e.type || "NOTE").toLowerCase().replaceAll("_", " ")}</td><td class="name">${e.kind ? `${kind(e.kind)} ` : ""}${Number(e.member || 0) ? name(e.member) : ""}</td><td>${reasonOf(e)}${e.outcome?.duration ? html` <small>${span(Number(e.outcome.duration) / 1e6)}</small>` : ""}</td></tr>`)}</tbody></table></div></div>`}
   </section>`;
 }
 
 const freed = (outcome) => Number(outcome?.size_after) ? `from ${size(outcome.size_before)} to ${size(outcome.size_after)}` : "";
+
+/**
+ * reasonOf shows the reason of an event. That of a pause is a user's text, in which nothing is a command.
+ * @param {{type?: string, reason?: string, outcome?: Parameters<typeof freed>[0]}} e
+ */
+const reasonOf = (e) => e.type === "PAUSED" || e.type === "RESUMED"
+  ? e.reason
+  : html`<${Marked} text=${e.reason || freed(e.outcome)} />`;
 
 /**
  * Problems lists the problems that `maintenance status` prints.
