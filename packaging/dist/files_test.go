@@ -46,6 +46,30 @@ func TestUnit(t *testing.T) {
 	}
 }
 
+// TestBootDoesNotWait checks that multi-user.target starts the service, but does not wait for it. A member without
+// quorum may never become ready.
+func TestBootDoesNotWait(t *testing.T) {
+	if _, err := exec.LookPath("systemd-analyze"); err != nil {
+		t.Skip("systemd is not installed")
+	}
+	// If the target waited for the service, this order would be a cycle.
+	const later = "[Unit]\nDefaultDependencies=no\nAfter=multi-user.target\nBefore=upkeep.service\n" +
+		"[Service]\nExecStart=/bin/true\n"
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"upkeep.service":    strings.Replace(packaged(t, "service/upkeep.service"), "/usr/bin/upkeep ", "/bin/true ", 1),
+		"later.service":     later,
+		"multi-user.target": "[Unit]\nWants=upkeep.service later.service\n",
+	} {
+		check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	target := filepath.Join(dir, "multi-user.target")
+	said, err := exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", target).CombinedOutput()
+	if err != nil || strings.Contains(string(said), "cycle") {
+		t.Errorf("%v\n%s", err, said)
+	}
+}
+
 // TestServiceConfiguration checks that the configuration file is valid, both unchanged and with its
 // commented settings for a cluster of three members.
 func TestServiceConfiguration(t *testing.T) {
@@ -70,7 +94,7 @@ func TestServiceConfiguration(t *testing.T) {
 			t.Errorf("data directory %s, initial cluster %v", cfg.DataDir, cfg.InitialCluster)
 		}
 		for _, w := range cfg.Warnings {
-			if strings.Contains(w.String(), "unrecognized") {
+			if strings.Contains(w.String(), "unknown key") {
 				t.Error(w)
 			}
 		}

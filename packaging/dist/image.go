@@ -14,11 +14,13 @@ import (
 //	Containerfile
 //	linux/amd64/     the programs; there is one such directory per processor
 //	root/data/       empty
+//	root/tmp/        empty; upkeepctl decompresses snapshots there
 //	etc/ssl/certs/   the public certificate authorities, for backups to a bucket
 func (r *release) addToImage(tree string, p platform) error {
 	image := filepath.Join(r.out, "image")
 	programs := filepath.Join(image, p.system, p.processor)
-	for _, dir := range []string{programs, filepath.Join(image, "root", "data")} {
+	tmp := filepath.Join(image, "root", "tmp")
+	for _, dir := range []string{programs, filepath.Join(image, "root", "data"), tmp} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
@@ -38,7 +40,10 @@ func (r *release) addToImage(tree string, p platform) error {
 	if err := write(filepath.Join(image, "etc", "ssl", "certs", "ca-certificates.crt"), authorities(), 0o644); err != nil {
 		return err
 	}
-	return r.dateAll(image)
+	if err := r.dateAll(image); err != nil {
+		return err
+	}
+	return os.Chmod(tmp, os.ModeSticky|0o777) // a container may run as any user
 }
 
 // authorities returns the certificate authorities that Mozilla trusts, as the Go project publishes them. Those that are trusted only

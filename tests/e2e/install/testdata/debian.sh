@@ -11,7 +11,9 @@ cat > root/tmp/job.sh <<'JOB'
 set -eux
 refute() { if "$@"; then exit 1; fi; } # set -e ignores failures of commands negated with !
 cd /tmp
+groupadd --system upkeep # as an operator does who prepares the certificates
 dpkg --install upkeep.deb
+test "$(id -gn upkeep)" = upkeep
 dpkg --verify upkeep
 test "$(getent passwd upkeep | cut -d: -f6,7)" = /var/lib/upkeep:/usr/sbin/nologin
 test -s /usr/share/man/man1/upkeep.1.gz

@@ -29,5 +29,8 @@ until container $(instruction HEALTHCHECK | sed 's/.* CMD //' | words); do
 done
 container /usr/bin/upkeepctl put greeting hello
 test "$(stat -c %u:%g root/data/member)" = "$user"
+container /usr/bin/upkeepctl snapshot save /data/saved.db
+gzip root/data/saved.db
+container /usr/bin/upkeepctl snapshot status /data/saved.db.gz # needs /tmp
 kill $member
 wait $member || test $? = 143 # ended by SIGTERM
