@@ -228,16 +228,31 @@ func (l limiter) count(ctx context.Context) {
 
 // LimitLevels returns all limits for the metrics, and how much of each is used on this member.
 func (m *Maintainer) LimitLevels() []metrics.Limit {
+	secret := m.member.State.Auth.Enabled() || m.member.Config.UsersFile != ""
 	var out []metrics.Limit
-	for _, use := range m.member.State.Limits.Uses() {
-		prefix := string(use.Limit.Prefix)
-		if !utf8.ValidString(prefix) {
-			prefix = strconv.Quote(prefix)
-		}
+	for i, use := range m.member.State.Limits.Uses() {
 		out = append(out, metrics.Limit{
-			Prefix: prefix, User: use.Limit.User, Bytes: use.Bytes, MaxBytes: use.Limit.Bytes, Keys: use.Keys, MaxKeys: use.Limit.Keys,
+			Prefix: limitLabel(string(use.Limit.Prefix), i, secret), User: limitLabel(use.Limit.User, i, secret),
+			Bytes: use.Bytes, MaxBytes: use.Limit.Bytes, Keys: use.Keys, MaxKeys: use.Limit.Keys,
 			Waiting: use.Waiting, Waited: use.Waited, Refused: use.Refused,
 		})
 	}
 	return out
+}
+
+// limitLabel returns the label for the prefix or the user of the limit at an index. Different names get different
+// labels.
+//
+// The metrics need no password. So if names are secret, the label is the limit's number in the list that root can
+// read. A hash would stay the same when the list changes, but would confirm a guessed name.
+func limitLabel(name string, index int, secret bool) string {
+	switch {
+	case name == "":
+		return ""
+	case secret:
+		return "#" + strconv.Itoa(index+1)
+	case !utf8.ValidString(name) || name[0] == '"':
+		return strconv.Quote(name)
+	}
+	return name
 }

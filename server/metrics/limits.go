@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Limit describes one limit of a prefix or a user, and its current use. Either Prefix or User is empty.
 type Limit struct {
-	Prefix, User             string // valid UTF-8
+	Prefix, User             string // the labels, in valid UTF-8
 	Bytes, MaxBytes          int64  // a maximum of 0 means no limit
 	Keys, MaxKeys            int64
 	Waiting, Waited, Refused int64 // requests to this member
@@ -43,7 +43,11 @@ func (m *limitMetrics) Describe(to chan<- *prometheus.Desc) {
 func (m *limitMetrics) Collect(to chan<- prometheus.Metric) {
 	for _, l := range m.limits() {
 		send := func(d *prometheus.Desc, kind prometheus.ValueType, value int64) {
-			to <- prometheus.MustNewConstMetric(d, kind, float64(value), l.Prefix, l.User)
+			metric, err := prometheus.NewConstMetric(d, kind, float64(value), l.Prefix, l.User)
+			if err != nil {
+				metric = prometheus.NewInvalidMetric(d, err)
+			}
+			to <- metric
 		}
 		if l.MaxBytes > 0 || l.MaxKeys > 0 {
 			send(m.bytes, prometheus.GaugeValue, l.Bytes)

@@ -49,8 +49,11 @@ func New(registry *prometheus.Registry, extensive bool) *Metrics {
 }
 
 // Handler returns a handler that serves the metrics in Prometheus' text format. It also counts its own scrapes.
+//
+// All alerts depend on this page, so a faulty series is only left out, and counted as an error of the handler.
 func (m *Metrics) Handler() http.Handler {
-	return promhttp.InstrumentMetricHandler(m.registry, promhttp.HandlerFor(prometheus.GathererFunc(m.gather), promhttp.HandlerOpts{Registry: m.registry}))
+	options := promhttp.HandlerOpts{Registry: m.registry, ErrorHandling: promhttp.ContinueOnError}
+	return promhttp.InstrumentMetricHandler(m.registry, promhttp.HandlerFor(prometheus.GathererFunc(m.gather), options))
 }
 
 func (m *Metrics) gather() ([]*dto.MetricFamily, error) {

@@ -347,3 +347,26 @@ func BenchmarkCall(b *testing.B) {
 		}
 	})
 }
+
+func TestFaultySeriesIsLeftOut(t *testing.T) {
+	for name, limits := range map[string][]Limit{
+		"the same labels twice": {{Prefix: "a"}, {Prefix: "a"}},
+		"an invalid label":      {{Prefix: "a"}, {Prefix: "\xff"}},
+	} {
+		m := New(prometheus.NewRegistry(), false)
+		m.Observe(Sources{HasLeader: func() bool { return true }, Limits: func() []Limit { return limits }})
+		var page *httptest.ResponseRecorder
+		for range 2 { // the second scrape shows the error of the first
+			page = httptest.NewRecorder()
+			m.Handler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		}
+		for _, want := range []string{
+			"etcd_server_has_leader 1", `upkeep_limit_waiting_requests{prefix="a",user=""} 0`,
+			`promhttp_metric_handler_errors_total{cause="gathering"} 1`,
+		} {
+			if page.Code != http.StatusOK || !strings.Contains(page.Body.String(), want) {
+				t.Errorf("with %s, the status is %d, and the page lacks %s", name, page.Code, want)
+			}
+		}
+	}
+}

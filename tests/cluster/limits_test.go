@@ -270,3 +270,42 @@ func streamRange(ctx context.Context, m *cluster.Member, key string) error {
 	}
 	return err
 }
+
+// Each limit has labels of its own. With authentication, they are its number in the list, and give no name away.
+func TestLabelsOfLimits(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		m, ctx := c.Member(0), t.Context()
+		for _, change := range []*schedulepb.SetLimit{
+			{Prefix: []byte("acme\xff")}, {Prefix: []byte(`"acme\xff"`)}, {User: "anna"}, {},
+		} {
+			change.Reads = new(int64(100))
+			must(t, limit(ctx, m, change))
+		}
+		expect := func(labels ...string) {
+			t.Helper()
+			page := metricsPage(t, c, m)
+			for _, l := range labels {
+				if !strings.Contains(page, "upkeep_limit_waiting_requests{"+l+"}") {
+					t.Errorf("no limit has the labels %s", l)
+				}
+			}
+		}
+		expect(`prefix="",user="anna"`, `prefix="",user=""`, fmt.Sprintf(`prefix=%q,user=""`, `"acme\xff"`),
+			fmt.Sprintf(`prefix=%q,user=""`, `"\"acme\\xff\""`))
+		if list := limitsOf(t, ctx, m).Limits; list[0].Limit.User != "anna" || len(list[1].Limit.Prefix) > 0 {
+			t.Fatalf("the list is %v", list)
+		}
+
+		_, err := c.Client().UserAdd(ctx, "root", "secret")
+		must(t, err)
+		_, err = c.Client().UserGrantRole(ctx, "root", "root")
+		must(t, err)
+		_, err = c.Client().AuthEnable(ctx)
+		must(t, err)
+		expect(`prefix="",user="#1"`, `prefix="",user=""`, `prefix="#3",user=""`, `prefix="#4",user=""`)
+		if page := metricsPage(t, c, m); strings.Contains(page, "anna") || strings.Contains(page, "acme") {
+			t.Error("the metrics give a name away")
+		}
+	})
+}

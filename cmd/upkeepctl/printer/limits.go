@@ -2,6 +2,7 @@ package printer
 
 import (
 	"fmt"
+	"strconv"
 
 	"github.com/dustin/go-humanize"
 
@@ -21,13 +22,14 @@ func (p *Inspect) Limits(r *upkeeppb.LimitsResponse) error {
 		return nil
 	}
 	columns := []column{
+		{name: "#", right: true}, // the label in the metrics of a cluster with authentication
 		{name: "LIMIT OF", elastic: true}, {name: "BYTES", right: true}, {name: "KEYS", right: true},
 		{name: "WRITES/S", right: true}, {name: "READS/S", right: true}, {name: "WAITING", right: true}, {name: "REFUSED", right: true},
 		{name: "WHAT", elastic: true},
 	}
 	var rows [][]string
 	counting := false
-	for _, use := range r.Limits {
+	for i, use := range r.Limits {
 		limit := use.Limit
 		name := "(all keys)"
 		switch {
@@ -41,7 +43,8 @@ func (p *Inspect) Limits(r *upkeeppb.LimitsResponse) error {
 			counting = true
 		}
 		rows = append(rows, []string{
-			name, used(limit, sizeText, use.Bytes, limit.Bytes), used(limit, humanize.Comma, use.Keys, limit.Keys),
+			strconv.Itoa(i + 1), name,
+			used(limit, sizeText, use.Bytes, limit.Bytes), used(limit, humanize.Comma, use.Keys, limit.Keys),
 			rateText(limit.Writes), rateText(limit.Reads), humanize.Comma(use.Waiting), humanize.Comma(use.Refused), use.Label,
 		})
 	}
