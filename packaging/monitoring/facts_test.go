@@ -40,6 +40,7 @@ func facts() []fact {
 		{row: "writes wait for room", begin: waitForRoom, options: makesRoom()},
 		{row: "the NOSPACE alarm", begin: raises(etcdserverpb.AlarmType_NOSPACE)},
 		{row: "it has no leader", begin: partition},
+		{row: "it has restarted without quorum", begin: restartAlone},
 	}
 }
 
@@ -131,6 +132,13 @@ func startBesideForced(_ *testing.T, c *cluster.Cluster, _ *cluster.Member) func
 	forced := c.Leader()
 	split(c, forced)
 	return func() { retire(c, forced) }
+}
+
+func restartAlone(_ *testing.T, c *cluster.Cluster, m *cluster.Member) func() {
+	c.Partition(m)
+	m.Kill()
+	m.Launch()
+	return c.Heal
 }
 
 func leaveLittleDisk(_ *testing.T, _ *cluster.Cluster, m *cluster.Member) func() {

@@ -45,8 +45,9 @@ func incidents(t *testing.T) []incident {
 		},
 		{
 			name: "lost members", play: loseMembers, options: with(cluster.Joined()),
-			fires: []string{"MemberUnreachable", "TooFewVoters", "NoLeader"},
+			fires: []string{"MemberUnreachable", "TooFewVoters", "NoLeader", "MemberNotScraped"},
 		},
+		{name: "power failure", play: losePower, fires: []string{"ClusterNotScraped", "NoLeader"}},
 		{name: "restless leaders", play: moveLeaders, fires: []string{"FrequentLeaderChanges"}},
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
 		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
@@ -142,6 +143,16 @@ func loseMembers(_ *testing.T, c *cluster.Cluster) {
 	c.Follower().Kill()
 	time.Sleep(17 * time.Minute)
 	leader.Kill()
+	time.Sleep(2 * time.Minute)
+}
+
+// losePower stops all members, of which only one returns.
+func losePower(_ *testing.T, c *cluster.Cluster) {
+	for _, m := range c.Members() {
+		m.Kill()
+	}
+	time.Sleep(3*time.Minute + 30*time.Second)
+	c.Member(0).Launch()
 	time.Sleep(2 * time.Minute)
 }
 

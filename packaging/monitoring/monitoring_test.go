@@ -185,6 +185,7 @@ func TestMetricsExist(t *testing.T) {
 		t.Errorf("found only %d expressions, want at least 50", len(uses))
 	}
 	known := exposed(t)
+	known["up"], known["ALERTS"] = nil, []string{"alertname"} // Prometheus adds them
 	for i, a := range ask(t, queries...) {
 		u := uses[i]
 		available := []string{"job", "instance"} // added by Prometheus

@@ -56,7 +56,13 @@ func record(t *testing.T, c *cluster.Cluster, wanted string, interval int) (stop
 // scrape adds a value to each series, and leaves the rest of the interval empty. A series that is missing is stale.
 func (r *recorder) scrape(interval int) {
 	for _, m := range r.members {
-		for line := range strings.Lines(r.page(m)) {
+		page := r.page(m)
+		if page == "" {
+			page = "up 0\n"
+		} else {
+			page += "up 1\n"
+		}
+		for line := range strings.Lines(page) {
 			end := strings.LastIndexByte(line, ' ')
 			name, labels, _ := strings.Cut(strings.TrimSuffix(line[:end], "}"), "{")
 			if line[0] == '#' || !strings.Contains(r.wanted, name) {

@@ -150,3 +150,61 @@ func TestLargeHTTPPuts(t *testing.T) {
 		puts.Wait()
 	})
 }
+
+// A member that starts without quorum answers probes and scrapes, and nothing else.
+func TestHTTPBeforeQuorum(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		client, _ := browser(t, c)
+		client.Timeout = time.Minute
+		m := c.Member(0)
+		c.Partition(m)
+		m.Kill()
+		m.Launch()
+		time.Sleep(10 * time.Second)
+		const refused = "503 this member serves no clients yet"
+		for path, want := range map[string]string{
+			"/metrics": "200 # HELP", "/version": "200 {", "/livez": "200 ok", "/livez/serializable_read": "200 ok",
+			"/health": `503 {"health":"false","reason":"RAFT NO LEADER"}`, "/readyz": "503 ",
+			"/debug/vars": refused, "/console/": refused, "/v3/kv/range": refused, "/livez/../debug/vars": refused,
+		} {
+			if got := request(t, client, "GET", m.ClientURL()+path, ""); !strings.HasPrefix(got, want) {
+				t.Errorf("%s: %.100s, want %s", path, got, want)
+			}
+		}
+		c.Heal()
+		m.WaitReady()
+		if got := request(t, client, "POST", m.ClientURL()+"/v3/kv/range", `{"key":"Zm9v"}`); got[:3] != "200" {
+			t.Errorf("with quorum: %s", got)
+		}
+	})
+}
+
+// While the members of a new cluster wait for each other, they answer probes. Requests of clients wait for the cluster.
+func TestHTTPOfNewMemberWaits(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(3))
+		client, _ := browser(t, c)
+		client.Timeout = time.Minute
+		for _, m := range c.Members() {
+			m.Kill()
+			m.Wipe()
+		}
+		first := c.Member(0)
+		first.Launch()
+		time.Sleep(10 * time.Second)
+		if got := request(t, client, "GET", first.ClientURL()+"/health", ""); !strings.Contains(got, "RAFT NO LEADER") {
+			t.Errorf("/health: %s", got)
+		}
+		var put sync.WaitGroup
+		put.Go(func() {
+			if got := request(t, client, "POST", first.ClientURL()+"/v3/kv/put", `{"key":"Zm9v"}`); got[:3] != "200" {
+				t.Errorf("the put has not waited: %s", got)
+			}
+		})
+		time.Sleep(10 * time.Second)
+		c.Member(1).Launch()
+		c.Member(2).Launch()
+		put.Wait()
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -61,6 +62,9 @@ func (h Health) Read(ctx context.Context, linearizable bool) (err error) {
 				return err
 			}
 			return errors.New(status.Convert(contract.Status(err)).Message()) // the same text as for gRPC clients
+		}
+		if !h.Life.IsReady() && routine.Await(ctx, h.Life.Ready) != nil { // with a quorum, this rarely takes long
+			return errors.New("this member serves no clients yet")
 		}
 	}
 	start := time.Now()
