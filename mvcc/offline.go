@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -71,6 +72,17 @@ func (f *File) each(ctx context.Context, progress func(read int64) error, fn fun
 		return err
 	}
 	return step()
+}
+
+// Changes calls fn for each change of the keys with a prefix, oldest first. It does not set the field Present.
+func (f *File) Changes(ctx context.Context, prefix []byte, fn func(Stored) error) error {
+	return f.each(ctx, nil, func(_ int, r record) error {
+		c, err := r.stored()
+		if err != nil || len(c.Key) == 0 || !bytes.HasPrefix(c.Key, prefix) { // a bump leaves a record without a key
+			return err
+		}
+		return fn(c)
+	})
 }
 
 // ReadChange is like Store.ReadChange.

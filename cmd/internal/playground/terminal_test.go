@@ -71,6 +71,12 @@ func TestPrograms(t *testing.T) {
 	u.types("stop 1; ETCDCTL_COMMAND_TIMEOUT=10ms etcdctl get a", "which is down")
 }
 
+func TestDiffAndUndo(t *testing.T) {
+	u := openTab(t, "")
+	u.types("put k v; snapshot save s.db; del k; diff s.db; echo $?", "deleted k\n  - v\n1\n")
+	u.types("undo $rev && diff 2 && echo equal", "Restored 1 key. The undo is revision 4.\nequal")
+}
+
 func TestPlainLines(t *testing.T) {
 	u := openTab(t, "")
 	out := &screen{user: u}

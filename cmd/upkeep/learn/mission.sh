@@ -42,6 +42,14 @@ _member_or_program() {
 	esac
 }
 
+# diff compares revisions if it begins with one, as in `diff 5`. For files, it is the system's program.
+diff() {
+	case ${1-} in
+	'' | *[!0-9]*) command diff "$@" ;;
+	*) upkeepctl diff "$@" ;;
+	esac
+}
+
 # wait lets time pass if it is given a duration, as in `wait 1h`.
 wait() {
 	case $1 in

@@ -19,6 +19,16 @@ const (
 	exitBadArgs     = 128 // invalid command line
 )
 
+// Exit codes of the commands that etcdctl does not have.
+const (
+	exitDifferent = 1 // diff has found a difference
+	exitTrouble   = 2 // diff has failed, for whatever reason
+	exitSkipped   = 6 // undo has completed, but has skipped keys
+)
+
+// exitsLikeDiff is the annotation of a command whose errors all have the code exitTrouble.
+const exitsLikeDiff = "exits like diff"
+
 // exitStatus is an error with an exit code for the process. If cause is nil, the error has already been printed to
 // stderr.
 type exitStatus struct {

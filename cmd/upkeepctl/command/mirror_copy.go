@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/internal/keyspace"
 )
 
 // copy makes the mirrored range at the destination equal to the source, and returns the revision of the source that it
@@ -23,23 +25,22 @@ import (
 //	                |     only here: deleted if the source shows that d was deleted there, otherwise kept
 //	                written
 func (m *mirroring) copy(ctx context.Context) (rev int64, err error) {
-	source, dest := newPairs(m.source, m.f.prefix), newPairs(m.dest, m.destPrefix())
-	if err := source.fill(ctx); err != nil {
+	source, err := keyspace.FromCluster(ctx, m.source, m.f.prefix, keyspace.Present)
+	if err != nil {
 		return 0, err
 	}
-	source.rev = source.read // all pages at the same revision
-	err = dest.fill(ctx)
+	dest, err := keyspace.FromCluster(ctx, m.dest, m.destPrefix(), keyspace.Moving)
 	if errors.Is(err, rpctypes.ErrPermissionDenied) {
 		fmt.Fprintln(m.notices, "The user may not read the keys at the destination, so keys that were deleted at the source remain there.")
-		dest.end, err = true, nil
+		err = nil // dest is empty
 	}
 	if err != nil {
 		return 0, err
 	}
-	isEmpty := source.next() == nil // perhaps by mistake, so nothing is deleted because of this
+	isEmpty := source.Pair() == nil // perhaps by mistake, so nothing is deleted because of this
 	extra := int64(0)
-	for source.next() != nil || dest.next() != nil {
-		from, to := source.next(), dest.next()
+	for source.Pair() != nil || dest.Pair() != nil {
+		from, to := source.Pair(), dest.Pair()
 		order := 1 // of the key at the source, relative to that at the destination
 		switch {
 		case to == nil:
@@ -56,10 +57,10 @@ func (m *mirroring) copy(ctx context.Context) (rev int64, err error) {
 			extra++
 		}
 		if err == nil && order <= 0 {
-			err = source.advance(ctx)
+			err = source.Advance(ctx)
 		}
 		if err == nil && order >= 0 {
-			err = dest.advance(ctx)
+			err = dest.Advance(ctx)
 		}
 		if err != nil {
 			return 0, err
@@ -68,7 +69,7 @@ func (m *mirroring) copy(ctx context.Context) (rev int64, err error) {
 	if err := m.flush(ctx); err != nil {
 		return 0, err
 	}
-	return source.rev, m.deleteMissed(ctx, source.rev, extra, isEmpty)
+	return source.Revision(), m.deleteMissed(ctx, source.Revision(), extra, isEmpty)
 }
 
 // write queues an operation of the copy. It limits the size of transactions, because servers refuse large ones.
@@ -235,63 +236,4 @@ func (m *mirroring) hadValue(ctx context.Context, deletion *mvccpb.KeyValue, val
 		}
 		before = old.ModRevision - 1
 	}
-}
-
-// pairs reads the keys with a prefix and their values, page by page, in the order of the keys.
-type pairs struct {
-	client *clientv3.Client
-	key    string // the first key that has not been read
-	before string // the end of the range
-	limit  int64  // number of keys in the next page
-	rev    int64  // revision at which to read; 0 means the current one
-	read   int64  // revision of the store when the last page was read
-	page   []*mvccpb.KeyValue
-	end    bool // whether page is the last one
-}
-
-func newPairs(client *clientv3.Client, prefix string) *pairs {
-	const first = 32
-	if prefix == "" {
-		return &pairs{client: client, key: "\x00", before: "\x00", limit: first}
-	}
-	return &pairs{client: client, key: prefix, before: clientv3.GetPrefixRangeEnd(prefix), limit: first}
-}
-
-// next returns the next pair, or nil at the end.
-func (p *pairs) next() *mvccpb.KeyValue {
-	if len(p.page) == 0 {
-		return nil
-	}
-	return p.page[0]
-}
-
-func (p *pairs) advance(ctx context.Context) error {
-	p.page = p.page[1:]
-	return p.fill(ctx)
-}
-
-// fill reads the next page if there is no pair left. It adapts the number of keys, so that a page has about 1 MiB.
-func (p *pairs) fill(ctx context.Context) error {
-	const least, most, size = 1, 4096, 1 << 20
-	if len(p.page) > 0 || p.end {
-		return nil
-	}
-	resp, err := p.client.Get(ctx, p.key, clientv3.WithRange(p.before), clientv3.WithLimit(p.limit), clientv3.WithRev(p.rev))
-	if err != nil {
-		return err
-	}
-	p.read, p.page, p.end = resp.Header.Revision, resp.Kvs, !resp.More
-	read := 0
-	for _, kv := range p.page {
-		read += len(kv.Key) + len(kv.Value)
-	}
-	if read > size {
-		p.limit = max(least, p.limit/2)
-	} else if read < size/2 {
-		p.limit = min(most, p.limit*2)
-	}
-	if !p.end {
-		p.key = string(p.page[len(p.page)-1].Key) + "\x00"
-	}
-	return nil
 }

@@ -7,14 +7,17 @@ import (
 )
 
 // Key prints the history of a key. If compactAt is not 0, the last column shows the effect of a compaction at that
-// revision.
-func (p *Inspect) Key(key string, r *inspectpb.KeyResponse, compactAt int64) error {
+// revision. isPrefix is set if the key has no history, but longer keys have one.
+func (p *Inspect) Key(key string, r *inspectpb.KeyResponse, compactAt int64, isPrefix bool) error {
 	if done, err := p.asJSON(r); done {
 		return err
 	}
 	name := bytesText([]byte(key), int64(len(key)))
 	if len(r.Changes) == 0 {
 		p.line("The key %s has no history.%s", name, compactedText(r.Revisions))
+		if isPrefix {
+			p.line("Other keys begin with it; add --prefix to list the revisions that have changed them.")
+		}
 		return nil
 	}
 	columns := []column{

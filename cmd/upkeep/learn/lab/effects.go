@@ -24,10 +24,10 @@ var effects = []struct {
 	commands *regexp.Regexp
 }{
 	{reads, regexp.MustCompile(`^(status|help|hint|code|timeline|verify|member (status|help|hint|goals)|upkeepctl ` +
-		`(get|watch|endpoint|version|help|inspect|lease timetolive|snapshot (save|status)|auth status|` +
+		`(get|watch|endpoint|version|help|inspect|diff|lease timetolive|snapshot (save|status)|auth status|` +
 		`maintenance (status|plan|history)|(user|role) get|(alarm|lease|member|user|role) list)) | --help= `)},
 	{passes, regexp.MustCompile(`^(wait|advance|upkeepctl lease keep-alive) `)},
-	{writesKeys, regexp.MustCompile(`^(write|upkeepctl (put|del|txn)) `)},
+	{writesKeys, regexp.MustCompile(`^(write|upkeepctl (put|del|txn|undo)) `)},
 }
 
 // activeTools are the tools of the shell that send requests, run other commands, or can remove a member's files.
