@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,7 @@ type Shell struct {
 		sync.Mutex
 		state  *interp.Runner // each script gets a copy, unless the shell keeps jobs
 		newest *script
+		vars   map[string]expand.Variable // after the last statement
 	}
 }
 
@@ -75,6 +77,16 @@ func New(config Config) *Shell { return &Shell{config: config} }
 func (s *Shell) Defines(name string) bool {
 	_, ok := s.defined.Load(name)
 	return ok
+}
+
+// Getenv returns the value of a variable that a script has exported, or "".
+func (s *Shell) Getenv(name string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v := s.mu.vars[name]; v.Exported {
+		return v.Str
+	}
+	return ""
 }
 
 // Run runs a script, and waits for its background jobs, unless the shell keeps them. If it returns an error, it has
@@ -150,6 +162,7 @@ func (s *Shell) begin(current *script, out io.Writer) (runner *interp.Runner, er
 func (s *Shell) keep(current *script, runner *interp.Runner) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.mu.vars = maps.Clone(runner.Vars)
 	if s.mu.newest == current {
 		s.mu.state = runner.Subshell()
 	}

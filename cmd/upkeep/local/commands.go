@@ -1,9 +1,11 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -96,6 +98,7 @@ func (p *prompt) execute(ctx context.Context, words []string) error {
 	case "kill", "stop", "pause", "cut":
 		defer p.out.delayReports()()
 	}
+	p.cluster.Offer(loginIn(func(name string) string { return cmp.Or(p.shell.Getenv(name), os.Getenv(name)) }))
 	user := localcluster.Caller{Origin: localcluster.AtPrompt, Dir: absolute("."), Terminal: p.cluster.w.terminal}
 	_, err := p.cluster.Execute(ctx, words, user)
 	if err == nil && user.Terminal && strings.EqualFold(words[0], "status") && p.cluster.console != "" {

@@ -144,6 +144,14 @@ func TestFollowLog(t *testing.T) {
 	hasFiles(t, filepath.Dir(log.path), map[string]string{logName: "m2 d\nm1 e\n"})
 }
 
+func TestEmptyVariablesAreRemoved(t *testing.T) {
+	for shell, want := range map[string]string{"sh": "unset A", "fish": "set -e A;", "powershell": "$env:A = $null"} {
+		if got := assignments(shell, "", []string{"A="}); got != want+"\n" {
+			t.Errorf("%s: %s", shell, got)
+		}
+	}
+}
+
 func TestAssignments(t *testing.T) {
 	for shell, want := range map[string]string{
 		"sh": `export A='$x'\''\'`, "fish": `set -gx A '$x\'\\';`, "powershell": `$env:A = '$x''\'`,

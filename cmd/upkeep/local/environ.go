@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -58,6 +59,18 @@ func memberEnv(environ []string, members int) []string {
 		}
 	}
 	return environ
+}
+
+// loginIn returns the user and the password with which upkeepctl would log in, or the zero value.
+func loginIn(getenv func(name string) string) fleet.Login {
+	setting := func(name string) string { return cmp.Or(getenv("UPKEEPCTL_"+name), getenv("ETCDCTL_"+name)) }
+	if password := setting("PASSWORD"); password != "" {
+		return fleet.Login{Name: setting("USER"), Password: password}
+	}
+	if name, password, found := strings.Cut(setting("USER"), ":"); found {
+		return fleet.Login{Name: name, Password: password}
+	}
+	return fleet.Login{}
 }
 
 func longestAdvance() (time.Duration, error) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -15,6 +17,7 @@ import (
 
 // copySource copies the data that --from names into a temporary directory.
 func (w *workspace) copySource(ctx context.Context, environ []string, notes io.Writer) error {
+	w.resolveSnapshotName()
 	if err := w.protectSource(environ); err != nil {
 		return err
 	}
@@ -30,6 +33,18 @@ func (w *workspace) copySource(ctx context.Context, environ []string, notes io.W
 	return nil
 }
 
+// resolveSnapshotName replaces a name in --from with the file that the command snapshot has saved. As for the command
+// restore, a file of this name takes precedence.
+func (o *options) resolveSnapshotName() {
+	if _, err := os.Stat(o.from); !errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	kept := engine.KeptPath(o.clusterDir(), o.from)
+	if _, err := os.Stat(kept); err == nil {
+		o.from = kept
+	}
+}
+
 // restoreSource fills the directories of processes with the data of --from. The engine does this for virtual members.
 func (w *workspace) restoreSource(config localcluster.Config) error {
 	if config.Engine.From == "" || config.Virtual {
@@ -43,7 +58,8 @@ func (w *workspace) restoreSource(config localcluster.Config) error {
 
 // protectSource returns an error if the cluster would change or delete the source of --from.
 func (o *options) protectSource(environ []string) error {
-	if contains(o.Dir, o.from) && !o.Virtual && o.usesDataDir() {
+	isKept := contains(filepath.Join(o.Dir, engine.KeptDir), o.from)
+	if contains(o.Dir, o.from) && !isKept && !o.Virtual && o.usesDataDir() {
 		return fmt.Errorf("--from %s is inside --data-dir, whose contents would be replaced; move it, or choose another directory", o.from)
 	}
 	flags, err := o.Parse(1, environ)

@@ -80,8 +80,11 @@ func helpOn(topic string, supports func(verbs.Verb) bool) (string, error) {
 		}
 	case promptItems[topic] != "":
 		text = promptItems[topic]
+	case topic == "snapshot":
+		text += helptext.Item("snapshot FILE", "Save it in a file. A path, or a name that ends in .db, means a file.") +
+			helptext.Item("snapshot list", "List the snapshots that have a name.")
 	case topic == "restore":
-		text += helptext.Item("restore FILE [BUMP]", "Do the same with a file, such as one from snapshot save FILE.")
+		text += helptext.Item("restore FILE [BUMP]", "Do the same with a file, such as one from snapshot FILE.")
 	case slices.Contains(scriptWords, topic):
 		text = helptext.Item(topic, "As in a shell, with the most common options.")
 	case topic == "help":

@@ -48,6 +48,7 @@ func parseOptions(args []string) (*options, error) {
 	case o.words[0] == "exec":
 		return nil, errors.New("put -- before the command, as in: upkeep local exec -- make test")
 	default:
+		o.Dir = o.clusterDir()
 		return o, o.checkWords()
 	}
 	if o.explore || o.mode == "exec" {

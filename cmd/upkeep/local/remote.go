@@ -153,6 +153,9 @@ func (r *remote) call(ctx context.Context, method, route string, result any) err
 	if err != nil {
 		return err
 	}
+	if login := loginIn(os.Getenv); login.Name != "" && strings.HasPrefix(route, "line?") {
+		request.SetBasicAuth(url.QueryEscape(login.Name), login.Password) // the name may contain a colon
+	}
 	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // without a proxy
 	if err != nil {
 		return err

@@ -212,6 +212,7 @@ func (w *workspace) launch(config localcluster.Config, console string) (_ *insta
 	if i.Cluster, err = localcluster.Start(config); err != nil {
 		return nil, err
 	}
+	i.Offer(loginIn(os.Getenv))
 	if err := i.serveControl(); err != nil {
 		return nil, errors.Join(err, i.Close())
 	}

@@ -5,15 +5,18 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/printable"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -57,10 +60,12 @@ func (f *files) save(ctx context.Context, o fleet.Operator, m *fleet.Member) (st
 	})
 }
 
-// keptPath returns the file for a snapshot of a cluster that keeps its data. The name may have any characters.
-func (f *files) keptPath(name string) string {
-	return filepath.Join(f.dir, KeptDir, url.QueryEscape(name)+".db")
+// KeptPath returns the file for a snapshot of a cluster that keeps its data in dir. The name may have any characters.
+func KeptPath(dir, name string) string {
+	return filepath.Join(dir, KeptDir, url.QueryEscape(name)+".db")
 }
+
+func (f *files) keptPath(name string) string { return KeptPath(f.dir, name) }
 
 // keep moves a file from save to keptPath, where it outlasts resets and this run.
 func (f *files) keep(name, path string) error {
@@ -83,6 +88,23 @@ func (f *files) keptNames() (names []string) {
 		}
 	}
 	return names
+}
+
+// names returns the names of all snapshots.
+func (f *files) names() []string {
+	return append(f.keptNames(), slices.Sorted(maps.Keys(f.snapshots))...)
+}
+
+// list returns the answer to "snapshot list".
+func (f *files) list() string {
+	names := f.names()
+	if len(names) == 0 {
+		return "there are no snapshots; snapshot NAME saves one"
+	}
+	for i, name := range names {
+		names[i] = printable.Line(name)
+	}
+	return strings.Join(names, "\n")
 }
 
 // load copies a user's file, which may be in the directory of a member, and makes it the snapshot with a name.

@@ -77,6 +77,7 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 	direct, err := clientv3.New(clientv3.Config{Endpoints: process.Endpoints(), Username: "root", Password: "secret", Context: ctx})
 	must(direct, err)
 	defer direct.Close()
+	must(direct.UserAdd(ctx, "ann", "own"))
 	must(direct.UserChangePassword(ctx, "root", "other"))
 	refused := func() {
 		t.Helper()
@@ -87,6 +88,13 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 		}
 	}
 	refused()
+	for _, login := range []fleet.Login{{Name: "root", Password: "wrong"}, {Name: "ann", Password: "own"}} {
+		c.Offer(login)
+		if said, err := Try(t, c, "snapshot"); !errors.Is(err, engine.ErrNoPassword) {
+			t.Fatalf("%s: %q, %v", login.Name, said, err)
+		}
+	}
+	c.Offer(fleet.Login{Name: "root", Password: "wrong"})
 	must(client.Authenticate(ctx, "root", "other"))
 	Do(t, c, "compact")
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -106,7 +107,7 @@ func TestSnapshotBesideAFileOfItsName(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(command.Dir, command.Name), []byte("#!/bin/sh"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Do(t.Context(), command); err == nil || !strings.Contains(err.Error(), "is a file") {
+	if _, err := c.Do(t.Context(), command); err == nil || !strings.Contains(err.Error(), "is not a snapshot") {
 		t.Errorf("a person gets %v, want a refusal", err)
 	}
 	command.FromProgram = true
@@ -116,6 +117,33 @@ func TestSnapshotBesideAFileOfItsName(t *testing.T) {
 	command.Verb = "restore"
 	if said, err := c.Do(t.Context(), command); err != nil || !strings.Contains(said, "from revision 3") {
 		t.Errorf("the restore returns %q, %v", said, err)
+	}
+}
+
+func TestPersonListsSnapshotsAndNamesFiles(t *testing.T) {
+	c, dir := withSnapshot(t), t.TempDir()
+	for _, step := range []struct {
+		verb, name string
+		program    bool
+		want       string
+	}{
+		{"snapshot", "monday", false, `"monday"$`},
+		{"snapshot", "monday", false, `replaced the earlier one$`},
+		{"snapshot", "./fixture", false, `in the file \./fixture$`},
+		{"snapshot", "fixture", false, `in the file fixture, and has replaced`},
+		{"snapshot", "other.db", false, `in the file other\.db$`},
+		{"restore", "./fixture", false, `from revision 3`},
+		{"snapshot", "list", false, `^monday\nsnapshot$`},
+		{"snapshot", "list", true, `saved the snapshot "list"`},
+		{"snapshot", "./own.db", true, `saved the snapshot "\./own\.db"$`},
+	} {
+		said, err := c.Do(t.Context(), verbs.Command{Verb: step.verb, Name: step.name, Dir: dir, FromProgram: step.program})
+		if err != nil || !regexp.MustCompile(step.want).MatchString(said) {
+			t.Errorf("%+v: %q, %v", step, said, err)
+		}
+	}
+	if files := Must(os.ReadDir(dir)); len(files) != 2 {
+		t.Errorf("the directory has %v, want fixture and other.db", files)
 	}
 }
 
@@ -129,7 +157,7 @@ func TestClusterThatKeepsItsDataKeepsItsSnapshots(t *testing.T) {
 		c, client := start(t)
 		Do(t, c, "snapshot ../mine")
 		Put(t, client, "saved")
-		HasLines(t, Do(t, c, "snapshot ../mine"), `in .*snapshots.\.\.%2Fmine\.db$`)
+		HasLines(t, Do(t, c, "snapshot ../mine"), `in .*snapshots.\.\.%2Fmine\.db, and has replaced the earlier one$`)
 		Refused(t, c, "reset", "to confirm")
 		Do(t, c, "reset")
 	})

@@ -20,7 +20,36 @@ const loginTimeout = 10 * time.Second
 // RootUser lets a fleet work on processes that have authentication enabled. The password is kept only in memory.
 type RootUser struct {
 	password atomic.Pointer[string]
+	offered  atomic.Pointer[Login]
 	refusals atomic.Int64 // counts the calls that have failed with ErrNoPassword
+}
+
+// Login is a user with the role root, and its password.
+type Login struct{ Name, Password string }
+
+// Offer adds a login that a person has supplied. It may be meant for another cluster, so it does not replace the
+// password from Learn. The zero value has no effect.
+func (u *RootUser) Offer(login Login) {
+	if login.Name != "" {
+		u.offered.Store(&login)
+	}
+}
+
+// logIn returns a token for the learned password or, if there is none or it is wrong, for the offered login.
+func (u *RootUser) logIn(authenticate func(Login) (string, error)) (token string, err error) {
+	isWrong := func(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrAuthFailed) }
+	if password := u.password.Load(); password != nil {
+		if token, err := authenticate(Login{"root", *password}); !isWrong(err) { // changed unnoticed, or by a restore
+			return token, err
+		}
+	}
+	if offered := u.offered.Load(); offered != nil {
+		if token, err := authenticate(*offered); !isWrong(err) {
+			return token, err
+		}
+		u.offered.CompareAndSwap(offered, nil) // each attempt costs the member a password hash
+	}
+	return "", u.refuse()
 }
 
 // Watch returns a function that returns ErrNoPassword if a call has failed with it since then. A view does not say why
@@ -64,7 +93,9 @@ var loginErrors = []error{
 // NeedsLogin reports whether a call has failed for lack of a valid token.
 func NeedsLogin(err error) bool { return slices.Contains(loginErrors, rpctypes.Error(err)) }
 
-// ErrNoPassword means that Learn has not seen the current password.
+func isDenied(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) }
+
+// ErrNoPassword means that neither Learn nor Offer has got the current password.
 var ErrNoPassword = errors.New("authentication is enabled, and this command needs the current password of root")
 
 // DialOptions returns the options for the connections to one member. They log in when the member refuses a call.
@@ -84,24 +115,24 @@ func (u *RootUser) DialOptions() []grpc.DialOption {
 		if !NeedsLogin(err) {
 			return err
 		}
-		password := u.password.Load()
-		if password == nil {
-			return u.refuse()
-		}
-		var login etcdpb.AuthenticateResponse
-		account := &etcdpb.AuthenticateRequest{Name: "root", Password: *password}
 		// On a busy machine, checking the password may take longer than the call has. The token then serves the next
 		// call.
 		patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), loginTimeout)
 		defer cancel()
-		switch err := invoke(patient, etcdpb.Auth_Authenticate_FullMethodName, account, &login, conn, o...); {
-		case errors.Is(rpctypes.Error(err), rpctypes.ErrAuthFailed): // changed unnoticed, or by a restore
-			return u.refuse()
-		case err != nil:
+		fresh, err := u.logIn(func(login Login) (string, error) {
+			var response etcdpb.AuthenticateResponse
+			account := &etcdpb.AuthenticateRequest{Name: login.Name, Password: login.Password}
+			err := invoke(patient, etcdpb.Auth_Authenticate_FullMethodName, account, &response, conn, o...)
+			return response.Token, err
+		})
+		if err != nil {
 			return err
 		}
-		token.Store(&login.Token)
-		return invoke(withToken(ctx), method, request, reply, conn, o...)
+		token.Store(&fresh)
+		if err = invoke(withToken(ctx), method, request, reply, conn, o...); isDenied(err) { // an offered user is not root
+			return u.refuse()
+		}
+		return err
 	}
 	stream := func(
 		ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
 )
@@ -21,6 +22,9 @@ func (p Plan) Supports(v verbs.Verb) bool { return p.Virtual || !v.Virtual }
 
 // Supports implements verbs.Cluster.
 func (c *Cluster) Supports(v verbs.Verb) bool { return c.engine.Supports(v) }
+
+// Offer supplies a login for the commands that members refuse while authentication is enabled.
+func (c *Cluster) Offer(login fleet.Login) { c.engine.Offer(login) }
 
 // whileRunning returns a context that also ends when the cluster stops.
 func (c *Cluster) whileRunning(ctx context.Context) (_ context.Context, cancel func()) {

@@ -149,9 +149,11 @@ func TestOnePrompt(t *testing.T) {
 				{"mem li", "started"},
 				{"ETCDCTL_TYPO=1 get v", `"ETCDCTL_TYPO"`},
 				{"write 1 big 64KiB; get big", "(64 KiB; add > FILE"},
-				{"snapshot my.db", "snapshot save writes a file"},
+				{"snapshot my.db", "in the file my.db"},
 				{"save newer; snapshot save my.db", "Snapshot saved"},
-				{"snapshot my.db", "is a file"},
+				{"snapshot my.db", "replaced the earlier one"},
+				{"del v; diff my.db", "deleted v"},
+				{"undo $rev", "Restored 1 key"},
 				{"del v; snapshot restore my.db", "cluster is unchanged"},
 				{"restore my.db; get v", "v\r\nnewer"},
 			} {

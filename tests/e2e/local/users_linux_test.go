@@ -38,3 +38,10 @@ func TestLimitedAddressSpace(t *testing.T) {
 	newDeveloper(t).run(`ulimit -v $((20 << 20)); upkeep local exec --virtual -- sh -ec '
 		upkeepctl put k v; upkeep local snapshot; upkeep local restore; upkeepctl defrag; upkeepctl get k'`, "k\nv")
 }
+
+func TestSubdirectoryIgnoresTheClusterOfAnotherUser(t *testing.T) {
+	needsRoot(t)
+	d := newDeveloper(t)
+	d.run("upkeep local start --members 1 --base-port $port; mkdir src; chown 65534 upkeep-local")
+	d.exits(1, "cd src; upkeep local env", "no cluster is running")
+}
