@@ -2,3 +2,8 @@
 {{- define "upkeep.installed" -}}
 {{- lookup "apps/v1" "StatefulSet" .Release.Namespace (include "upkeep.fullname" .) | toJson -}}
 {{- end -}}
+
+{{/* The same for the headless Service, which remains when an operator deletes the StatefulSet to replace it. */}}
+{{- define "upkeep.installedService" -}}
+{{- lookup "v1" "Service" .Release.Namespace (printf "%s-headless" (include "upkeep.fullname" .)) | toJson -}}
+{{- end -}}

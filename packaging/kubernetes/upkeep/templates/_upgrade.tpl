@@ -48,3 +48,22 @@ and Helm 3 would remove pods during a rolling update.
 {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/* Refuses an upgrade that would cut off the clients of a cluster that has served every pod. */}}
+{{- define "upkeep.checkClients" -}}
+{{- $service := include "upkeep.installedService" . | fromJson -}}
+{{- $wasClosed := dig "metadata" "annotations" "upkeep/clients" "" $service -}}
+{{- if and $service (not $wasClosed) (include "upkeep.closed" .) -}}
+{{- fail (print "after this upgrade, a cluster without users would serve only its own pods: set auth.rbac.create "
+  "to true and give the clients passwords, or to false to admit every pod") -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The parts of a container that the trial covers, as JSON. The API server omits an empty value. */}}
+{{- define "upkeep.tried" -}}
+{{- $parts := list .image -}}
+{{- range .env -}}
+{{- $parts = append $parts (list .name (default "" .value)) -}}
+{{- end -}}
+{{- toJson $parts -}}
+{{- end -}}

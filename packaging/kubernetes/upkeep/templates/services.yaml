@@ -3,6 +3,11 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "upkeep.metadata" (list . "-headless") | nindent 2 }}
+  {{- if or (include "upkeep.closed" .) (include "upkeep.rbac" .) }}
+  annotations:
+    # No other pod is served without a password, so the next upgrade cannot cut one off.
+    upkeep/clients: restricted
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -30,6 +30,7 @@ type podObject struct {
 	Metadata metadata
 	Spec     struct {
 		NodeName, Hostname, Subdomain, ServiceAccountName string
+		RestartPolicy                                     string
 		SecurityContext                                   securitySpec
 		Containers                                        []containerSpec
 		Volumes                                           []volumeSpec

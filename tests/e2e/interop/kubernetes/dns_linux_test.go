@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/dns/dnsmessage"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 )
 
 // resolve returns the addresses of SERVICE.NAMESPACE.svc.cluster.local, or of one pod below this name.
@@ -27,6 +29,10 @@ func (p *plane) resolve(name string) (addresses []string) {
 
 // dial connects a client of the test to a pod, or to any ready pod of a Service.
 func (p *plane) dial(ctx context.Context, target string) (net.Conn, error) {
+	return p.dialFrom(ctx, p.space, target)
+}
+
+func (p *plane) dialFrom(ctx context.Context, from *netns.Namespace, target string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(target)
 	if err != nil {
 		return nil, err
@@ -35,7 +41,7 @@ func (p *plane) dial(ctx context.Context, target string) (net.Conn, error) {
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("%s has no address", host)
 	}
-	return p.space.Dial(ctx, net.JoinHostPort(addresses[rand.IntN(len(addresses))], port))
+	return from.Dial(ctx, net.JoinHostPort(addresses[rand.IntN(len(addresses))], port))
 }
 
 // serveDNS answers the queries of pods until the test ends.

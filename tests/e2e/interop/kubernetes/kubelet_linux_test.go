@@ -115,6 +115,7 @@ func (p *pod) mayRun() bool {
 
 // run runs the pod until it is deleted.
 func (p *pod) run() {
+	ended := false
 	for ctx := p.plane.ctx; routine.Sleep(ctx, tick) == nil; {
 		switch exists, grace := p.state(); {
 		case !exists:
@@ -124,6 +125,10 @@ func (p *pod) run() {
 			_ = p.plane.call(ctx, http.MethodDelete, p.path(), // if this fails, the pod still exists in the next round
 				fmt.Appendf(nil, `{"gracePeriodSeconds": 0, "preconditions": {"uid": %q}}`, p.Metadata.UID), nil)
 		case p.plane.kubelet.images[p.Spec.Containers[0].Image].programs == nil: // the pod stays pending
+		case p.isHook():
+			if !ended {
+				ended = p.runOnce()
+			}
 		default:
 			volumes, err := p.prepareVolumes()
 			if err != nil {
@@ -135,6 +140,21 @@ func (p *pod) run() {
 			}
 		}
 	}
+}
+
+// isHook reports whether the pod runs one command for Helm, instead of a member.
+func (p *pod) isHook() bool { return p.Spec.RestartPolicy == "Never" }
+
+// runOnce runs the container of a hook to its end, and reports whether the API server has accepted the result.
+func (p *pod) runOnce() bool {
+	cmd, err := p.command(nil, "127.0.0.1")
+	var out []byte
+	if err == nil {
+		p.plane.space.Inside(func() { out, err = cmd.CombinedOutput() })
+	}
+	status := fmt.Appendf(nil, `{"status": {"phase": %q}}`, map[bool]string{true: "Succeeded", false: "Failed"}[err == nil])
+	return os.WriteFile(p.log(), out, 0o600) == nil &&
+		p.plane.call(p.plane.ctx, http.MethodPatch, p.path()+"/status", status, nil) == nil
 }
 
 func (p *pod) path() string {

@@ -129,6 +129,10 @@ func (r *release) replaceEtcd() {
 
 	w := r.write()
 	r.run("kubectl", "delete", "statefulset", r.name, "--cascade=orphan")
+	out, err := r.try("helm", "upgrade", r.name, chart, "--set", "nameOverride=etcd,fullnameOverride="+r.name)
+	if err == nil || !strings.Contains(out, "set auth.rbac.create") {
+		r.t.Fatalf("an upgrade that would cut off the clients of etcd: %v: %s", err, out)
+	}
 	r.deploy("nameOverride: etcd")
 	r.rolledOut()
 	if r.has(3) != cluster || !strings.Contains(r.ctl(0, "maintenance", "status"), "3 answer, and 3 are wanted") {

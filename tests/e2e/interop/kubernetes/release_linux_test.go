@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,6 +37,8 @@ type release struct {
 	// The credentials of clients.
 	tls            *tls.Config
 	user, password string
+	// inside makes clients connect from the first pod.
+	inside bool
 }
 
 // newRelease creates the namespace and the nodes. Pods there must meet the Pod Security Standard "restricted".
@@ -90,10 +93,16 @@ func (r *release) run(program string, args ...string) string {
 	return out
 }
 
-// deploy installs the chart, or upgrades it. values is YAML.
-func (r *release) deploy(values string) {
+// deploy installs the chart, or upgrades it. values is YAML. Unless they say otherwise, every client is admitted.
+func (r *release) deploy(values string, flags ...string) {
 	r.t.Helper()
-	r.run("helm", "upgrade", "--install", r.name, chart, "--set", "fullnameOverride="+r.name, "--values", r.file(values))
+	_, err := r.tryDeploy(values, flags...)
+	must(r.t, err)
+}
+
+func (r *release) tryDeploy(values string, flags ...string) (string, error) {
+	return r.try("helm", append([]string{"upgrade", "--install", r.name, chart, "--set", "fullnameOverride=" + r.name,
+		"--values", r.file("auth: {rbac: {create: false}}"), "--values", r.file(values)}, flags...)...)
 }
 
 // file returns the path of a new file with the given text.
@@ -144,8 +153,19 @@ func (r *release) connect(host string) (*clientv3.Client, error) {
 	scheme := map[bool]string{false: "http://", true: "https://"}[r.tls != nil]
 	return clientv3.New(clientv3.Config{
 		Endpoints: []string{scheme + host + ":2379"}, TLS: r.tls, Username: r.user, Password: r.password, DialTimeout: r.dialTimeout(),
-		Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithContextDialer(r.dial)},
+		Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithContextDialer(r.dialAsClient)},
 	})
+}
+
+func (r *release) dialAsClient(ctx context.Context, target string) (net.Conn, error) {
+	if !r.inside {
+		return r.dial(ctx, target)
+	}
+	s := r.pod(0).sandbox.Load()
+	if s == nil {
+		return nil, errors.New("the first pod has no network")
+	}
+	return r.dialFrom(ctx, s.space, target)
 }
 
 // dialTimeout limits the time for logging in. Without a user, a client connects in the background.
@@ -249,8 +269,10 @@ func (r *release) rolledOut() {
 	r.run("kubectl", "rollout", "status", "statefulset/"+r.name)
 }
 
-// started returns the number of pods that have ever started.
-func (r *release) started() int { return len(r.kubelet.podsIn(r.namespace)) }
+// started returns the number of members' pods that have ever started.
+func (r *release) started() int {
+	return len(slices.DeleteFunc(r.kubelet.podsIn(r.namespace), (*pod).isHook))
+}
 
 func (r *release) deletePods(pods ...int)        { r.deleteAll(false, pods...) }
 func (r *release) deleteWithVolumes(pods ...int) { r.deleteAll(true, pods...) }

@@ -21,15 +21,15 @@ func (r *release) repairInstallation() {
 	r.scaleTo(1)
 	r.has(1)
 	const larger = cheapHashes + "persistence: {size: 9Gi}\n"
-	out, err := r.try("helm", "upgrade", r.name, chart, "--values", r.file(larger))
+	out, err := r.tryDeploy(larger)
 	if err == nil || !strings.Contains(out, "delete statefulset upkeep --cascade=orphan") {
 		r.t.Errorf("an upgrade with larger volumes: %v: %s", err, out)
 	}
 
 	// This upgrade keeps the size. It removes the file of users, as a rollback would.
 	old := r.pod(0)
-	if out := r.run("helm", "upgrade", r.name, chart, "--values", r.file(cheapHashes)); !strings.Contains(out, "auth disable") {
-		r.t.Errorf("the notes do not say that the passwords stay:\n%s", out)
+	if out, err := r.tryDeploy(cheapHashes); err != nil || !strings.Contains(out, "auth disable") {
+		r.t.Errorf("the notes do not say that the passwords stay: %v\n%s", err, out)
 	}
 	r.replaced(0, old)
 	r.logs(0, "clients still need passwords")

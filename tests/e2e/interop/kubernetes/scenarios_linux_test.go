@@ -31,6 +31,8 @@ func TestScenarios(t *testing.T) {
 		"majority":    (*release).loseMajority,
 		"rival":       (*release).foundSecondCluster,
 		"update":      (*release).update,
+		"mistakes":    (*release).upgradeWithMistakes,
+		"stuck":       (*release).restartInStuckRollout,
 		"repair":      (*release).repairInstallation,
 		"restart":     (*release).restartAll,
 		"secrets":     (*release).rotateSecrets,
@@ -53,6 +55,7 @@ func TestScenarios(t *testing.T) {
 
 // install types the first commands of the manual.
 func (r *release) install() {
+	r.inside = true
 	for _, block := range blocks(r.t, "sh")[1:3] { // with helm, and with kubectl; the first block builds the image
 		out := ""
 		for line := range strings.Lines(strings.ReplaceAll(block, "&&", "\n")) {
@@ -90,6 +93,9 @@ func (r *release) install() {
 	if out := r.ctl(1, "get", "greeting", "--write-out=fields"); !strings.Contains(out, `"Version" : 2`) {
 		r.t.Errorf("the second installation has not continued with the data of the first:\n%s", out)
 	}
+	// The root file system is read-only, but a compressed snapshot needs a temporary file.
+	r.ctl(0, "snapshot", "save", "--compress", "/var/lib/upkeep/saved.db.zst")
+	r.ctl(0, "snapshot", "status", "/var/lib/upkeep/saved.db.zst")
 }
 
 func (r *release) losePods() {
@@ -121,8 +127,8 @@ func (r *release) loseNode() {
 	n := r.leader(3)
 	old := r.pod(n)
 	r.kubelet.power(old.Spec.NodeName, false)
-	// While one member is missing, the disruption budget protects the others. The controller of nodes, which is off, would mark the pod.
-	must(r.t, r.call(r.t.Context(), http.MethodPatch, old.path()+"/status", []byte(`{"status": {"conditions": [{"type": "Ready", "status": "False"}]}}`), nil))
+	// While one member is missing, the disruption budget protects the others.
+	r.markNotReady(old)
 	wait.ForSuccess(r.t, "an eviction is refused", func() error {
 		other := r.pod((n + 1) % 3)
 		err := r.call(r.t.Context(), http.MethodPost, other.path()+"/eviction?dryRun=All",
@@ -137,6 +143,12 @@ func (r *release) loseNode() {
 	r.replaced(n, old)
 	r.has(3)
 	w.Stop()
+}
+
+// markNotReady does for a pod on a lost node what the controller of nodes would do, which is off.
+func (r *release) markNotReady(p *pod) {
+	const status = `{"status": {"conditions": [{"type": "Ready", "status": "False"}]}}`
+	must(r.t, r.call(r.t.Context(), http.MethodPatch, p.path()+"/status", []byte(status), nil))
 }
 
 func (r *release) scale() {

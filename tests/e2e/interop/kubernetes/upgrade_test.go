@@ -10,14 +10,17 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// chartWith returns a copy of the chart that finds the given StatefulSet without an API server. It also renders its notes, in a ConfigMap.
+// chartWith returns a copy of the chart that finds the given StatefulSet without an API server. Its field service
+// stands for the headless Service. The copy also renders its notes, in a ConfigMap.
 func chartWith(t *testing.T, installed string) string {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS(filepath.Join(proc.Root(t), chart))))
 	must(t, os.RemoveAll(filepath.Join(dir, "monitoring"))) // links to files outside of the chart
 	for name, text := range map[string]string{
-		"_lookup.tpl": fmt.Sprintf(`{{ define "upkeep.installed" }}{{ fromYaml %q | toJson }}{{ end }}`, installed),
-		"notes.yaml":  `{kind: ConfigMap, data: {notes: {{ include (print .Template.BasePath "/NOTES.txt") . | quote }} }}`,
+		"_lookup.tpl": fmt.Sprintf(`{{ define "upkeep.installed" }}{{ fromYaml %q | toJson }}{{ end }}
+			{{ define "upkeep.installedService" }}{{ (fromYaml %[1]q).service | default dict | toJson }}{{ end }}`,
+			installed),
+		"notes.yaml": `{kind: ConfigMap, data: {notes: {{ include (print .Template.BasePath "/NOTES.txt") . | quote }} }}`,
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, "templates", name), []byte(text), 0o600))
 	}
@@ -27,11 +30,14 @@ func chartWith(t *testing.T, installed string) string {
 // TestUpgrades renders the chart for a StatefulSet that exists already, and for OpenShift.
 func TestUpgrades(t *testing.T) {
 	const (
-		claims = "volumeClaimTemplates: [{spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Gi}}}}]"
-		scaled = "{metadata: {annotations: {upkeep/replica-count: '3'}}, spec: {replicas: 5, " + claims + "}}"
-		users  = "{spec: {replicas: 3, template: {spec: {containers: [{env: [{name: UPKEEP_USERS_FILE}]}]}}, " + claims + "}}"
-		fixed  = "spec: {replicas: 3, template: {spec: {securityContext: {runAsUser: 1001}}}, " + claims + "}"
-		adapt  = "global: {compatibility: {openshift: {adaptSecurityContext: %s}}}"
+		claims  = "volumeClaimTemplates: [{spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Gi}}}}]"
+		scaled  = "{metadata: {annotations: {upkeep/replica-count: '3'}}, spec: {replicas: 5, " + claims + "}}"
+		users   = "{spec: {replicas: 3, template: {spec: {containers: [{env: [{name: UPKEEP_USERS_FILE}]}]}}, " + claims + "}}"
+		fixed   = "spec: {replicas: 3, template: {spec: {securityContext: {runAsUser: 1001}}}, " + claims + "}"
+		open    = "service: {metadata: {name: a}}"
+		closed  = "service: {metadata: {annotations: {upkeep/clients: restricted}}}"
+		serving = "{status: {readyReplicas: 2}, spec: {template: {spec: {containers: [{name: upkeep}]}}, " + claims + "}}"
+		adapt   = "global: {compatibility: {openshift: {adaptSecurityContext: %s}}}"
 	)
 	changed := func(from, to string) string { return strings.Replace(scaled, from, to, 1) }
 	for _, c := range []struct {
@@ -55,6 +61,21 @@ func TestUpgrades(t *testing.T) {
 
 		{why: "passwords stay", installed: users, contains: "auth disable"},
 		{why: "there were no passwords", installed: scaled, lacks: "auth disable"},
+
+		{why: "clients would be cut off", installed: open, refused: true, contains: "set auth.rbac.create to true"},
+		{why: "clients stay", installed: open, values: "auth: {rbac: {create: false}}", contains: "http://0.0.0.0:2379"},
+		{why: "clients get passwords", installed: open, values: "auth: {rbac: {create: true}}", lacks: "0.0.0.0:2379"},
+		{why: "labels admit clients", installed: open, values: "networkPolicy: {allowExternal: false}"},
+		{why: "labels without a policy", installed: open, values: "networkPolicy: {allowExternal: false, enabled: false}",
+			refused: true},
+		{why: "there were no clients", installed: closed, contains: "serves only its own pods", lacks: "0.0.0.0:2379"},
+		{why: "no password in a command", installed: "{}", values: "auth: {rbac: {create: true}}",
+			contains: "exec -it upkeep-0 -- upkeepctl --user root put"},
+
+		{why: "a trial of the settings", installed: serving, contains: "- config\n"},
+		{why: "a Secret may not exist yet", installed: serving, contains: "[--version]",
+			values: "extraEnvVars: [{name: A, valueFrom: {secretKeyRef: {name: a, key: a}}}]"},
+		{why: "no trial delays a repair", installed: strings.Replace(serving, "2", "0", 1), lacks: "trial-upkeep"},
 
 		{why: "OpenShift assigns the IDs", installed: "{}", values: "containerSecurityContext: {runAsUser: 1001}", openshift: true, lacks: "1001"},
 		{why: "OpenShift has refused the pods", installed: "{" + fixed + "}", openshift: true, contains: "runAsNonRoot: true", lacks: "1001"},
