@@ -23,8 +23,8 @@ func TestStillReadsFollowsTheUserAndNotTheName(t *testing.T) {
 		applied, transferred bool
 	}{
 		"other changes":           {changes{otherRole}, true, true},
-		"new password":            {changes{password}, true, true},
-		"new password among more": {changes{password, otherRole}, true, false},
+		"new password":            {changes{password}, false, false},
+		"new password among more": {changes{password, otherRole}, false, false},
 		"deleted":                 {changes{remove}, false, false},
 		"deleted and added again": {changes{remove, add, grant}, false, false},
 	} {

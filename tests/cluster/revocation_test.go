@@ -9,9 +9,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -38,9 +43,15 @@ func TestRevocationCancelsWatchers(t *testing.T) {
 		c := startWithUsers(t)
 		root, err := c.logIn("root", "admin")
 		must(t, err)
-		shop, err := c.logIn("shop", "first")
+		login, err := root.Authenticate(ctx, "shop", "first")
 		must(t, err)
-		stream, err := pb.NewWatchClient(shop.ActiveConnection()).Watch(t.Context())
+		conn, err := grpc.NewClient("passthrough:///"+c.Member(0).Host+":2379", // not etcd's Go client
+			grpc.WithContextDialer(c.Network().Host("shop").Dial),
+			grpc.WithTransportCredentials(insecure.NewCredentials()))
+		must(t, err)
+		defer conn.Close()
+		withToken := metadata.AppendToOutgoingContext(t.Context(), "token", login.Token)
+		stream, err := pb.NewWatchClient(conn).Watch(withToken)
 		must(t, err)
 		responses := make(chan *pb.WatchResponse, 10)
 		go func() {
@@ -69,8 +80,7 @@ func TestRevocationCancelsWatchers(t *testing.T) {
 			next()
 		}
 
-		// The second watcher outlives a new password and the loss of the permission to write.
-		c.write("shop", "second", "m0")
+		// The second watcher outlives the loss of the permission to write.
 		c.write("users", "{root: {password-file: root}, shop: {password-file: shop, read: [/shop/]}}", "m0")
 		cancelled(0)
 		for _, key := range []string{"/prices/tea", "/shop/cart"} {
@@ -80,8 +90,7 @@ func TestRevocationCancelsWatchers(t *testing.T) {
 		if r := next(); r.WatchId != 1 || len(r.Events) != 1 {
 			t.Fatalf("%v, want an event for watcher 1", r)
 		}
-		_, err = root.UserDelete(ctx, "shop")
-		must(t, err)
+		c.write("shop", "second", "m0")
 		cancelled(1)
 	})
 }
@@ -142,21 +151,53 @@ func TestRevocationEndsElectionsAndLocks(t *testing.T) {
 	})
 }
 
-// etcd's Go client drops the reason of a cancellation, as docs/security.md says.
+// etcd's Go client would drop the reason of a cancellation. It logs in again instead, and resumes what it still may.
 func TestRevocationInGoClient(t *testing.T) {
+	for reason, revoke := range map[string]func(withUsers){
+		"authentication failed": func(c withUsers) { c.write("shop", "second", "m0") },
+		"permission denied": func(c withUsers) {
+			c.write("users", "{root: {password-file: root}, shop: {password-file: shop}}", "m0")
+		},
+	} {
+		virtual.Test(t, func(t *testing.T) {
+			c := startWithUsers(t)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			shop, err := c.logIn("shop", "first")
+			must(t, err)
+			responses := shop.Watch(ctx, "/shop/cart")
+			revoke(c)
+			if r := <-responses; r.Err() == nil || !strings.Contains(r.Err().Error(), reason) {
+				t.Errorf("the watcher got %+v, want an error with %q", r, reason)
+			}
+		})
+	}
+}
+
+func TestEnablingAuthenticationEndsAnonymousWatchers(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := startWithUsers(t)
+		c := withUsers{t: t}
+		c.Cluster = cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.BcryptCost = 4 }))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		shop, err := c.logIn("shop", "first")
+		anonymous, err := c.logIn("", "")
 		must(t, err)
-		responses := shop.Watch(ctx, "/shop/cart")
-		c.write("users", "{root: {password-file: root}, shop: {password-file: shop}}", "m0")
-		if r, open := <-responses; open {
-			t.Errorf("%+v, want a closed channel", r)
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		ended, resumed := anonymous.Watch(ctx, "key"), root.Watch(ctx, "key")
+		_, err = root.UserAdd(ctx, "root", "admin")
+		must(t, err)
+		_, err = root.UserGrantRole(ctx, "root", "root")
+		must(t, err)
+		_, err = root.AuthEnable(ctx)
+		must(t, err)
+		_, err = root.Put(ctx, "key", "secret")
+		must(t, err)
+		if r := <-ended; r.Err() == nil || !strings.Contains(r.Err().Error(), "user name is empty") {
+			t.Errorf("the watcher without a user got %+v", r)
 		}
-		if r := <-shop.Watch(ctx, "/shop/cart"); r.Err() == nil || !strings.Contains(r.Err().Error(), "permission denied") {
-			t.Errorf("the next watcher got %v", r.Err())
+		if r := <-resumed; len(r.Events) != 1 {
+			t.Errorf("the watcher with a password got %+v", r)
 		}
 	})
 }

@@ -62,7 +62,7 @@ func (t Tokens) Used(_ context.Context, r *peerpb.UsedTokens) (*peerpb.UsedToken
 	return &peerpb.UsedTokensResponse{}, nil
 }
 
-// CancelDeniedWatchers cancels the watchers of users who are deleted or lose a permission, until ctx ends.
+// CancelDeniedWatchers cancels the watchers whose clients have lost their access, until ctx ends.
 func CancelDeniedWatchers(ctx context.Context, users *auth.Store, hub *watch.Hub) {
 	for routine.Await(ctx, users.Changed()) == nil {
 		hub.CancelDenied()
