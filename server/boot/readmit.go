@@ -44,6 +44,7 @@ func (r *rebuild) readmit(ctx context.Context, contacts [][]string) error {
 }
 
 func (r *rebuild) readmitAt(ctx context.Context, probe *transport.Transport, urls []string) error {
+	r.prove(ctx, probe, urls)
 	conn, err := probe.DialURLs(urls)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -27,6 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/perimeter"
 	"github.com/upkeep-kv/upkeep/server/internal/witness"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/peers"
@@ -61,6 +63,10 @@ type rebuild struct {
 	images *peers.Images
 	peers  []member.Member // the other members, according to one of them
 
+	process string // random ID of this process
+	secret  joining.Secret
+	guard   *perimeter.Guard
+
 	transport    *transport.Transport
 	transferring time.Duration // the total time of all transfers
 }
@@ -82,7 +88,7 @@ func Rebuild(ctx context.Context, o Options, note Note, listen Listen) error {
 	images := peers.NewImages(b.dir.Snap, b.Disk.Files(), b.Config.RequestTimeout(), nil, b.Logger)
 	r := &rebuild{
 		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
-		logOptions: b.walOptions(), note: note, images: images,
+		logOptions: b.walOptions(), note: note, images: images, process: rand.Text(),
 	}
 	err := r.run(ctx, listen)
 	if note.Automatic && errors.Is(err, ErrAlone) {
@@ -114,6 +120,9 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 	if err := r.dir.removeLeftovers(); err != nil {
 		return err
 	}
+	if r.secret, err = joining.ReadSecret(r.cfg.JoinTokenFile); err != nil {
+		return err
+	}
 	if r.note.Readmit != 0 {
 		patience, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
@@ -130,17 +139,51 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 	}
 	defer r.transport.Close()
 	r.transport.Attach(nil, absentService{r.images}) // peers can only send an image
-	secret, err := joining.ReadSecret(r.cfg.JoinTokenFile)
-	if err != nil {
-		return err
-	}
-	server := r.transport.NewServer()
-	self := &preflight{cfg: r.cfg, id: r.id, clusterID: r.clusterID, run: rand.Text(), lostLog: r.note.Readmit != 0}
-	self.record.Lineage = r.network.storedLineage(r.clusterID)
-	peerpb.RegisterJoiningServer(server, &joining.Service{Secret: secret, Answer: self.answer, Logger: r.logger})
-	stop := r.network.servePeers(server, ports)
+	stop := r.serve(ctx, ports, contacts)
 	defer stop()
 	return r.retry(ctx, contacts)
+}
+
+// serve receives images and answers questions on the ports for peers, until stop is called.
+func (r *rebuild) serve(ctx context.Context, ports []net.Listener, contacts [][]string) (stop func()) {
+	r.guard = perimeter.New(perimeter.Config{
+		Settings: r.cfg, Cluster: member.New(r.clusterID, 0), Lookup: r.network.names.Lookup, Logger: r.logger,
+	})
+	r.guard.Expect(slices.Concat(contacts...))
+	ctx, cancel := context.WithCancel(ctx)
+	var guarding sync.WaitGroup
+	guarding.Go(func() { r.guard.Run(ctx) })
+
+	server := r.transport.NewServer(r.guard.ServerOptions()...)
+	peerpb.RegisterJoiningServer(server, &joining.Service{
+		Secret: r.secret, Answer: r.self().answer, Proved: r.guard.Proved, Logger: r.logger,
+	})
+	stopServer := r.network.servePeers(server, ports)
+	return func() {
+		stopServer()
+		cancel()
+		guarding.Wait()
+	}
+}
+
+// self describes this member to other machines.
+func (r *rebuild) self() *preflight {
+	self := &preflight{cfg: r.cfg, id: r.id, clusterID: r.clusterID, run: r.process, lostLog: r.note.Readmit != 0}
+	self.record.Lineage = r.network.storedLineage(r.clusterID)
+	return self
+}
+
+// prove shows a member that this one knows the secret, if there is one. Behind a NAT, the member would otherwise take
+// it for a stranger.
+func (r *rebuild) prove(ctx context.Context, through *transport.Transport, peerURLs []string) {
+	if r.secret == nil || len(peerURLs) == 0 {
+		return
+	}
+	ctx, cancel := through.WithTimeout(ctx, peers.ReachTimeout, peerURLs[0])
+	defer cancel()
+	asker := joining.Asker{Transport: through, Secret: r.secret}
+	question := &peerpb.JoiningQuestion{From: r.self().describe()}
+	_, _ = asker.Ask(ctx, peerURLs[0], question) // the next call reports errors
 }
 
 // retry fetches and installs a database. It gives up after joinTimeout, but the time of transfers does not count.
@@ -230,12 +273,16 @@ func (r *rebuild) learnMembers(ctx context.Context, contacts [][]string) error {
 			return &RemovedError{ID: r.id, Reported: true, dir: r.dir}
 		}
 		r.peers = r.peers[:0]
+		expected := slices.Concat(contacts...)
 		for _, m := range resp.Members {
 			if m.ID != r.id {
 				r.transport.UpdatePeer(m.ID, m.PeerURLs)
 				r.peers = append(r.peers, member.Member{ID: m.ID, Name: m.Name, IsLearner: m.IsLearner})
+				expected = append(expected, m.PeerURLs...)
+				r.prove(ctx, r.transport, m.PeerURLs)
 			}
 		}
+		r.guard.Expect(expected)
 		return nil
 	}
 	return errors.Join(errs...)

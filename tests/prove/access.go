@@ -3,6 +3,30 @@ package main
 // accessMutations let users, peers or web pages keep or gain access that nobody meant them to have.
 func accessMutations() []mutation {
 	return []mutation{{
+		what:    "access: every address belongs to the cluster",
+		pkg:     "server/internal/perimeter",
+		old:     "case !isRemote || g.own.has(ip):",
+		mutated: "case !isRemote || ip.IsValid():",
+		tests:   []suite{{"server/internal/perimeter", "TestOwnMachines"}},
+	}, {
+		what:    "access: a page whose name leads to the member counts as its own",
+		pkg:     "server/httpapi",
+		old:     "return !reads && c.mayBeRebound(r)",
+		mutated: "return !reads && false",
+		tests:   []suite{{"server/httpapi", "TestOwnPages"}},
+	}, {
+		what:    "access: a watcher outlives the password of its user",
+		pkg:     "server/auth",
+		old:     "old != nil && bytes.Equal(old.Password, record.Password)",
+		mutated: "old != nil && bytes.Equal(nil, nil)",
+		tests:   []suite{{"server/auth", "TestStillReadsFollowsTheUserAndNotTheName"}},
+	}, {
+		what:    "access: a snapshot has the deleted values in its free pages",
+		pkg:     "backend",
+		old:     "return eraser.Erase(p, offset)",
+		mutated: "return eraser.Erase(nil, offset)",
+		tests:   []suite{{"backend", "TestSnapshotLacksDeletedValues"}},
+	}, {
 		what:    "TLS: a trusted CA file alone does not require client certificates",
 		pkg:     "server/tlsconfig",
 		old:     `(s.ClientCertAuth || s.TrustedCAFile != "") && !s.SelfSigned()`,

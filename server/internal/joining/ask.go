@@ -113,6 +113,8 @@ type Service struct {
 	Secret Secret
 	// Answer returns the answer to a question. host is the host from which it has come.
 	Answer func(ctx context.Context, host string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer
+	// Proved, if not nil, is called when a member has proved the secret.
+	Proved func(member uint64, host string)
 	Logger *zap.Logger
 
 	strangers recent
@@ -145,6 +147,9 @@ func (s *Service) Ask(stream grpc.BidiStreamingServer[peerpb.JoiningMessage, pee
 	}
 	if err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	if s.Secret != nil && s.Proved != nil && q.From.MemberId != 0 {
+		s.Proved(q.From.MemberId, host)
 	}
 	answer := s.Answer(stream.Context(), host, q)
 	answer.YourHost = host

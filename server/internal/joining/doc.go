@@ -11,7 +11,7 @@
 //	m1                     Your ID is 8211…, and these are the members.
 //
 // m4 is added as a learner, a standby that serves clients like a follower. server/maintenance/members.go promotes
-// learners and replaces lost voters. Package lineage has the rules for who may join.
+// learners and replaces lost voters. Packages perimeter and lineage have the rules for who may join.
 //
 // If no machine has data, they found a cluster together; founding.go explains how.
 //

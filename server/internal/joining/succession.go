@@ -54,11 +54,12 @@ func ancestryOf(m *peerpb.JoiningMachine) lineage.Ancestry {
 	return lineage.Ancestry{Ancestors: m.Ancestors, Survivors: m.Survivors, Survivor: m.Survivor, Former: m.Former}
 }
 
-// noteSuccessor is called with a caller of another lineage. This member may know no address of its successor.
-func (m *Member) noteSuccessor(from *peerpb.JoiningMachine) {
+// noteSuccessor is called with a caller of another lineage. This member may know no address of its successor. But a
+// successor stops this member, so the word of a stranger does not count.
+func (m *Member) noteSuccessor(ctx context.Context, host string, from *peerpb.JoiningMachine) {
 	own, _ := m.Cluster.Member(m.ID)
 	seeksThis := len(from.PeerUrls) > 0 && overlap(from.Former, own.PeerURLs)
-	if seeksThis && m.isSucceededBy(&peerpb.JoiningAnswer{From: from}) {
+	if seeksThis && m.isSucceededBy(&peerpb.JoiningAnswer{From: from}) && m.Guard.CheckPeer(ctx, host) == nil {
 		m.successor.Store(from)
 		m.SuspectSuccessor()
 	}

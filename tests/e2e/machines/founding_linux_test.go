@@ -8,7 +8,13 @@ import (
 )
 
 // join returns the flags with which all machines are started, unless a test says otherwise.
-func join(more ...string) []string { return append([]string{"--join", "m1,m2,m3"}, more...) }
+func join(more ...string) []string { return append([]string{"--join", "m1,m2,m3", anyClient}, more...) }
+
+// anyClient admits the clients of the test, which run on none of the machines.
+const anyClient = "--listen-client-urls=http://0.0.0.0:2379"
+
+// token admits machines that are not in --join.
+const token = "--join-token-file=/etc/join-token"
 
 // switchedOff returns a network with m1, m2 and m3. They have the addresses 10.0.0.1 to 10.0.0.3, but nothing runs on them yet.
 func switchedOff(t *testing.T) (n *network, m1, m2, m3 *machine) {
@@ -55,7 +61,7 @@ func TestStartInAnyOrder(t *testing.T) {
 func TestOneName(t *testing.T) {
 	n, _, _, _ := switchedOff(t)
 	n.name("cluster", subnet+"1", subnet+"2", subnet+"3")
-	n.start("--join", "cluster", "--founders", "3")
+	n.start("--join", "cluster", "--founders", "3", anyClient)
 	n.has(subnet+"1 "+subnet+"2 "+subnet+"3", "")
 }
 
@@ -72,7 +78,7 @@ func TestDifferentLists(t *testing.T) {
 	list := filepath.Join(t.TempDir(), "machines")
 	must(t, os.WriteFile(list, []byte("m1\nm2\n"), 0o600))
 	m1.start(join()...)
-	m2.start("--join", list)
+	m2.start("--join", list, anyClient)
 	m3.start(join()...)
 	m1.says("m2:2380 has another list: --join m1:2380,m2:2380 there, and --join m1:2380,m2:2380,m3:2380 here")
 	m2.says("m1:2380 has another list: --join m1:2380,m2:2380,m3:2380 there, and --join m1:2380,m2:2380 here")

@@ -37,6 +37,7 @@ func (n *network) machine(name, address string) *machine {
 	must(n.t, os.Mkdir(m.etc, 0o700))
 	must(n.t, os.Mkdir(m.disk, 0o700))
 	must(n.t, os.WriteFile(filepath.Join(m.etc, "nsswitch.conf"), []byte("hosts: files\n"), 0o600)) // so no name is looked up elsewhere
+	must(n.t, os.WriteFile(filepath.Join(m.etc, "join-token"), []byte("the secret of all machines"), 0o600))
 	n.machines = append(n.machines, m)
 	m.move(address)
 	return m
@@ -72,9 +73,14 @@ func (m *machine) arguments(command ...string) []string {
 // start starts upkeep with the given flags, and returns at once.
 func (m *machine) start(flags ...string) {
 	m.network.t.Helper()
+	m.startProgram(proc.Build(m.network.t, "upkeep"), flags...)
+}
+
+func (m *machine) startProgram(path string, flags ...string) {
+	m.network.t.Helper()
 	m.starts++
 	command := fmt.Sprintf(`echo "%s"; exec "$0" "$@"`, m.startLine())
-	m.Only(m.arguments(append([]string{"sh", "-euc", command, proc.Build(m.network.t, "upkeep")}, flags...)...)...)
+	m.Only(m.arguments(append([]string{"sh", "-euc", command, path}, flags...)...)...)
 	m.space.Inside(m.Launch)
 }
 

@@ -17,10 +17,10 @@ import (
 )
 
 // running returns a network in which m1, m2 and m3 run as a cluster.
-func running(t *testing.T) (n *network, m1, m2, m3 *machine) {
+func running(t *testing.T, flags ...string) (n *network, m1, m2, m3 *machine) {
 	t.Helper()
 	n, m1, m2, m3 = switchedOff(t)
-	n.start(join()...)
+	n.start(join(flags...)...)
 	return n, m1, m2, m3
 }
 
@@ -95,14 +95,14 @@ func TestNewAddresses(t *testing.T) {
 	}
 }
 
-// Without names, the other members learn the new address of a member from the member itself.
+// Without names, the other members learn the new address of a member from the member itself, which knows the secret.
 func TestNewAddressWithoutNames(t *testing.T) {
 	n, _, m2, _ := switchedOff(t)
 	list := subnet + "1," + subnet + "2," + subnet + "3"
-	n.start("--join", list)
+	n.start("--join", list, anyClient, token)
 	w := n.write()
 	for i, change := range []func(address string){
-		func(address string) { m2.Kill(); m2.move(address); m2.start("--join", list) },
+		func(address string) { m2.Kill(); m2.move(address); m2.start("--join", list, anyClient, token) },
 		m2.move, // while it runs
 	} {
 		address := fmt.Sprint(subnet, 12+i)
@@ -149,10 +149,10 @@ func TestOldDisk(t *testing.T) {
 // The fourth and the fifth machine are standbys. One of them replaces a voter that is lost. When the lost machine returns, it is a standby,
 // too.
 func TestLostVoter(t *testing.T) {
-	n, m1, m2, _ := running(t)
+	n, m1, m2, _ := running(t, token)
 	w := n.write()
-	n.machine("m4", subnet+"4").start(join()...)
-	n.machine("m5", subnet+"5").start(join()...)
+	n.machine("m4", subnet+"4").start(join(token)...)
+	n.machine("m5", subnet+"5").start(join(token)...)
 	n.has("m1 m2 m3", "m4 m5")
 	m1.impatient()
 	m2.Kill()
@@ -163,7 +163,7 @@ func TestLostVoter(t *testing.T) {
 		return m != nil && !m.IsLearner
 	})
 	n.has("m1 m3 "+chosen, other)
-	m2.start(join()...)
+	m2.start(join(token)...)
 	n.has("m1 m3 "+chosen, "m2 "+other)
 	if aside, err := filepath.Glob(filepath.Join(m2.disk, "default.etcd", "member.old-*", "snap", "db")); len(aside) != 1 {
 		t.Errorf("m2 has set aside the databases %q, %v; want one", aside, err)
@@ -173,7 +173,7 @@ func TestLostVoter(t *testing.T) {
 
 // There is no standby when a voter is lost. The next machine that is started replaces it.
 func TestLostVoterWithoutStandby(t *testing.T) {
-	n, m1, _, m3 := running(t)
+	n, m1, _, m3 := running(t, token)
 	w := n.write()
 	m1.impatient()
 	m3.Kill()
@@ -181,17 +181,17 @@ func TestLostVoterWithoutStandby(t *testing.T) {
 		status := strings.Join(strings.Fields(m1.ctl("maintenance", "status")), " ") // without line breaks
 		return strings.Contains(status, "there is no standby: start another member with --join")
 	})
-	n.machine("m4", subnet+"4").start(join()...)
+	n.machine("m4", subnet+"4").start(join(token)...)
 	n.has("m1 m2 m4", "")
 	w.Stop()
 }
 
 func TestWantedSize(t *testing.T) {
-	n, m1, _, _ := running(t)
+	n, m1, _, _ := running(t, token)
 	w := n.write()
 	m1.impatient()
-	n.machine("m4", subnet+"4").start(join()...)
-	n.machine("m5", subnet+"5").start(join()...)
+	n.machine("m4", subnet+"4").start(join(token)...)
+	n.machine("m5", subnet+"5").start(join(token)...)
 	n.has("m1 m2 m3", "m4 m5")
 	m1.ctl("maintenance", "policy", "set", "--voters", "5")
 	n.has("m1 m2 m3 m4 m5", "")
@@ -212,20 +212,20 @@ func TestWantedSize(t *testing.T) {
 
 // A machine that is taken out of service joins again only if the operator deletes its data.
 func TestLeave(t *testing.T) {
-	n, m1, m2, m3 := running(t)
+	n, m1, m2, m3 := running(t, token)
 	w := n.write()
-	n.machine("m4", subnet+"4").start(join()...)
+	n.machine("m4", subnet+"4").start(join(token)...)
 	n.has("m1 m2 m3", "m4")
 	m3.whenHealthy("member", "leave")
 	m3.ends(0)
 	n.has("m1 m2 m4", "")
-	m3.start(join()...)
+	m3.start(join(token)...)
 	m3.ends(3)
 	m3.says("this machine has left its cluster on purpose", "to let it join as a new member, delete default.etcd/member")
 	m1.whenHealthy("member", "remove", "m2")
 	m2.ends(0)
 	must(t, os.RemoveAll(filepath.Join(m3.disk, "default.etcd", "member")))
-	m3.start(join()...)
+	m3.start(join(token)...)
 	n.has("m1 m3 m4", "")
 	w.Stop()
 }

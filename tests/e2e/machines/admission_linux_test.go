@@ -1,0 +1,133 @@
+package machines
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/releases"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
+)
+
+// These tests show that each refusal of a machine ends with the remedy that it names.
+
+// reports waits until the status has a text, or no longer has it.
+func (m *machine) reports(want bool, text string, flags ...string) {
+	m.network.t.Helper()
+	wait.Until(m.network.t, "the status changes: "+text, func() bool {
+		status, _ := m.try(append(flags, "maintenance", "status")...)
+		status = strings.Join(strings.Fields(status), " ") // without line breaks
+		return strings.Contains(status, "Voters") && strings.Contains(status, text) == want
+	})
+}
+
+func TestRefusedClientIsServedWithUsers(t *testing.T) {
+	n, m1, m2, _ := switchedOff(t)
+	n.start("--join=m1,m2,m3")
+	m1.ctl("--endpoints=10.0.0.1:2379", "put", secretKey, secretValue) // its own name has another address
+	m1.ctl("get", "--endpoints=m2:2379", secretKey)
+	m2.Stop()
+	m2.start("--join=m1,m2,m3")
+	m2.says("this member refuses the clients on all but these machines", `"machines":["m1","m2","m3"]`)
+	m2.serves()
+
+	other := n.machine("other", subnet+"66")
+	isRefused := func() {
+		t.Helper()
+		if out, _ := other.try("--endpoints=m2:2379", "get", secretKey); !strings.Contains(out, clientRefusal) {
+			t.Fatalf("a client on another machine gets %s", out)
+		}
+	}
+	const problem, root = "clients on 10.0.0.66 are refused", "--user=root:password"
+	isRefused()
+	m1.reports(true, problem)
+	m2.ctl("user", "add", "root:password")
+	m2.ctl("user", "grant-role", "root", "root")
+	m2.ctl("auth", "enable")
+	m1.reports(false, problem, root)
+	other.ctl("--endpoints=m2:2379", root, "get", secretKey)
+	m2.ctl(root, "auth", "disable")
+	isRefused()
+}
+
+// m3 misses the addition of m4, and then finds it as its leader.
+func TestUnlistedMachineJoinsAfterMemberAdd(t *testing.T) {
+	n, m1, _, m3 := running(t)
+	w := n.write()
+	m1.ctl("maintenance", "policy", "set", "--voters=0")
+	m3.Stop()
+	m4 := n.machine("m4", subnet+"4")
+	m4.start(join()...)
+	const add = "member add new --learner --peer-urls http://10.0.0.4:2380"
+	m4.says(add)
+	m1.whenHealthy(strings.Fields(add)...)
+	m4.serves()
+	wait.ForSuccess(t, "m4 votes", func() error {
+		_, err := m1.try("member", "promote", "m4")
+		return err
+	})
+	wait.ForSuccess(t, "m4 leads", func() error {
+		_, err := m1.try("--endpoints=m1:2379,m2:2379,m4:2379", "move-leader", "m4")
+		return err
+	})
+	m3.start(join()...)
+	m3.serves()
+	w.Stop()
+}
+
+// The connections of m3 come from another address than its name has, as behind a NAT.
+func TestTranslatedAddressNeedsTheToken(t *testing.T) {
+	n, m1, _, m3 := switchedOff(t)
+	n.start(join()...)
+	m3.Stop()
+	must(t, m3.space.IP("address add 10.0.0.33/24 dev eth0", "route replace 10.0.0.0/24 dev eth0 src 10.0.0.33"))
+	m3.start(join()...)
+	m1.says("10.0.0.33 "+peerRefusal, "start all of them with the same --join-token-file")
+	restart := func() {
+		for _, m := range n.machines {
+			m.Kill()
+		}
+	}
+	restart()
+	n.start(join(token)...)
+	n.write().Stop()
+
+	restart()
+	m3.wantsRebuild()
+	n.start(join(token)...)
+	m3.says("received another member's database")
+}
+
+func TestUpgradeWithAnUnlistedStandby(t *testing.T) {
+	longrun.Only(t)
+	n, m1, _, _ := switchedOff(t)
+	m4 := n.machine("m4", subnet+"4")
+	upkeep, _ := releases.Newest(t).Build(t)
+	for _, m := range n.machines[:3] {
+		m.startProgram(upkeep, join()...)
+	}
+	m1.serves()
+	m1.whenHealthy("member", "add", "new", "--learner", "--peer-urls", "http://10.0.0.4:2380")
+	m4.startProgram(upkeep, join()...)
+	n.serves()
+	n.has("m1 m2 m3", "m4")
+	before, w := n.members(), n.write()
+	for _, m := range slices.Backward(n.machines) {
+		m.Stop()
+		w.Continues()
+		m.start(join()...)
+		m.serves()
+	}
+	w.Stop()
+	for name, m := range n.members() {
+		if m.ID != before[name].ID {
+			t.Errorf("%s has another ID", name)
+		}
+	}
+	for _, m := range n.machines {
+		if strings.Contains(m.log(), "refused a call") {
+			t.Errorf("%s has refused a member", m.Name)
+		}
+	}
+}
