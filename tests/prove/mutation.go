@@ -32,7 +32,7 @@ type suite struct{ pkg, run string }
 func mutations() []mutation {
 	return slices.Concat(
 		knownMutations(), durabilityMutations(), identityMutations(), accessMutations(), spaceMutations(),
-		partMutations(),
+		partMutations(), undoMutations(),
 	)
 }
 

@@ -11,7 +11,7 @@ import (
 
 // commonCommands are the commands that help explains. It only names the others, so that it fits on a screen.
 var commonCommands = [][2]string{
-	{"put KEY VALUE", "also get, del, watch and all other commands of upkeepctl"},
+	{"put KEY VALUE", "also get, del, diff, undo and the rest of upkeepctl"},
 	{"watch KEY &", "print its changes while you type, until kill %1"},
 	{"write 20 k 1MiB", "put 20 values of 1 MiB to the key k"},
 	{"kill MEMBER", "end a member as in a crash; its number starts it again"},

@@ -5,7 +5,8 @@ import "testing"
 func TestFixtures(t *testing.T) {
 	d := newDeveloper(t)
 	const start = "upkeep local start --members 1 --base-port $port "
-	d.run(start+"; ctl put k monday; upkeep local snapshot monday; ctl put k file; upkeep local snapshot list", "(?m)^monday$")
+	d.run(start + "; ctl put k monday; upkeep local snapshot monday")
+	d.run("ctl put k file; upkeep local snapshot list", "(?m)^monday$")
 
 	// Commands in a subdirectory find the cluster, and paths are relative to the subdirectory.
 	d.run("mkdir -p src/other/.git; cd src; upkeep local snapshot ./fixture.db; upkeep local logs", "ready to serve")
