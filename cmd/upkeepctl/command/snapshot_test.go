@@ -47,7 +47,7 @@ func TestSaveRefusesDifferentClusters(t *testing.T) {
 	}
 }
 
-func TestStatusWarnsOfRefusedFiles(t *testing.T) {
+func TestStatusReportsRefusedFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	inVirtualTime(t, func(t *testing.T, _ *network) {
 		c := cluster.Start(t)
@@ -71,7 +71,8 @@ func TestStatusWarnsOfRefusedFiles(t *testing.T) {
 		code := Run([]string{"snapshot", "status", path}, nil, &out, &warning)
 		refused := Run([]string{"snapshot", "restore", path, "--data-dir", t.TempDir()}, nil, &out, &out) != exitOK
 		warned := strings.Contains(warning.String(), "will refuse")
-		if code != exitOK || refused != (name != "good") || warned != refused {
+		fails := code != exitOK && strings.Contains(warning.String(), "has changed since it was saved")
+		if fails != (name == "changed") || refused != (name != "good") || warned != (refused && code == exitOK) {
 			t.Errorf("%s: exit %d, refused: %t, warning %q", name, code, refused, &warning)
 		}
 	}
