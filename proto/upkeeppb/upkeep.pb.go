@@ -714,7 +714,10 @@ type RunRequest struct {
 	Parameters []*schedulepb.Parameter `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty"`
 	// The timeout of the run, including waiting times. 0 and exactly one hour both mean the default: the run fails after
 	// an hour, but a run other than a recovery first lets its open task finish.
-	Timeout       int64 `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Timeout int64 `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// A pause refuses all runs. With this field, a backup then begins as a task without a run and without a timeout. The
+	// call fails if it cannot begin at once.
+	AcceptsTask   bool `protobuf:"varint,5,opt,name=accepts_task,json=acceptsTask,proto3" json:"accepts_task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -777,9 +780,18 @@ func (x *RunRequest) GetTimeout() int64 {
 	return 0
 }
 
+func (x *RunRequest) GetAcceptsTask() bool {
+	if x != nil {
+		return x.AcceptsTask
+	}
+	return false
+}
+
 type RunResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Run   uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	// Set instead of run; see RunRequest.accepts_task.
+	Task          uint64 `protobuf:"varint,2,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -821,13 +833,22 @@ func (x *RunResponse) GetRun() uint64 {
 	return 0
 }
 
+func (x *RunResponse) GetTask() uint64 {
+	if x != nil {
+		return x.Task
+	}
+	return 0
+}
+
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Send only the events of this run, and end the stream with it. 0 sends all events and never ends the stream.
 	Run uint64 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
 	// Send the events after the one with this number. If it is 0, the stream starts with the next new event or, if run is
 	// set, with the first event of the run.
-	AfterEvent    uint64 `protobuf:"varint,2,opt,name=after_event,json=afterEvent,proto3" json:"after_event,omitempty"`
+	AfterEvent uint64 `protobuf:"varint,2,opt,name=after_event,json=afterEvent,proto3" json:"after_event,omitempty"`
+	// Instead of a run, follow this task from its first event, and end the stream with its last one.
+	Task          uint64 `protobuf:"varint,3,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -872,6 +893,13 @@ func (x *FollowRequest) GetRun() uint64 {
 func (x *FollowRequest) GetAfterEvent() uint64 {
 	if x != nil {
 		return x.AfterEvent
+	}
+	return 0
+}
+
+func (x *FollowRequest) GetTask() uint64 {
+	if x != nil {
+		return x.Task
 	}
 	return 0
 }
@@ -2897,7 +2925,7 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\fPlanResponse\x12)\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.upkeep.v1.PlanStepR\x05steps\x124\n" +
 	"\amembers\x18\x02 \x03(\v2\x1a.upkeep.schedulepb.FiguresR\amembers\x12\x12\n" +
-	"\x04rule\x18\x03 \x01(\tR\x04rule\"\xab\x01\n" +
+	"\x04rule\x18\x03 \x01(\tR\x04rule\"\xce\x01\n" +
 	"\n" +
 	"RunRequest\x12+\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x17.upkeep.schedulepb.KindR\x04kind\x12\x18\n" +
@@ -2905,13 +2933,16 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\n" +
 	"parameters\x18\x03 \x03(\v2\x1c.upkeep.schedulepb.ParameterR\n" +
 	"parameters\x12\x18\n" +
-	"\atimeout\x18\x04 \x01(\x03R\atimeout\"\x1f\n" +
+	"\atimeout\x18\x04 \x01(\x03R\atimeout\x12!\n" +
+	"\faccepts_task\x18\x05 \x01(\bR\vacceptsTask\"3\n" +
 	"\vRunResponse\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\x04R\x03run\"B\n" +
+	"\x03run\x18\x01 \x01(\x04R\x03run\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\x04R\x04task\"V\n" +
 	"\rFollowRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x12\x1f\n" +
 	"\vafter_event\x18\x02 \x01(\x04R\n" +
-	"afterEvent\"\x97\x01\n" +
+	"afterEvent\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\x04R\x04task\"\x97\x01\n" +
 	"\x0eFollowResponse\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\x12+\n" +
 	"\x04open\x18\x02 \x01(\v2\x17.upkeep.schedulepb.TaskR\x04open\x12(\n" +

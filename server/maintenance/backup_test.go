@@ -2,6 +2,7 @@ package maintenance
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -45,6 +46,8 @@ func TestBackupPlanner(t *testing.T) {
 				if value != "any" {
 					in.Run.Parameters = []*schedulepb.Parameter{{Name: ParamBackup, Value: value}}
 				}
+			case "paused":
+				in.State.Paused = &schedulepb.Pause{Reason: value}
 			case "of":
 				in.Run.Members = append(in.Run.Members, backupID(t, value))
 			default:
@@ -95,9 +98,11 @@ func showBackup(out *strings.Builder, p Proposal) {
 
 func backupFigures(t *testing.T, words []string) *schedulepb.Figures {
 	f := &schedulepb.Figures{Member: backupID(t, words[0]), Name: words[0], Applied: 1000, Commit: 1000}
+	f.BacksUpInPause = !slices.Contains(words, "old")
 	for _, word := range words[1:] {
 		name, value, _ := strings.Cut(word, "=")
 		switch name {
+		case "old":
 		case "leader":
 			f.IsLeader = true
 		case "learner":

@@ -1,13 +1,19 @@
 package command
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/schedule"
 )
 
 func newBackupRun(a *app) *cobra.Command {
@@ -23,7 +29,8 @@ func newBackupRun(a *app) *cobra.Command {
 backup is a maintenance task like any other, so it may have to wait for its
 turn. By default, a follower is backed up to the repository of the policy. The
 command prints events until the backup is complete, and fails if the backup
-fails.`,
+fails. It also works while maintenance is paused, but then --timeout limits only
+the wait for its turn.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&full, "full", false, "take a full backup instead of an incremental one")
@@ -48,4 +55,22 @@ fails.`,
 		})
 	}
 	return cmd
+}
+
+// isBusy reports whether a backup in a pause was refused because another task is open. It has no run that could wait.
+func isBusy(err error) bool { return status.Convert(err).Message() == schedule.ErrBusy.Error() }
+
+// awaitTurn repeats a request until no other task is open, or the timeout of the request has passed.
+func (a *app) awaitTurn(cmd *cobra.Command, c *maintenanceCall, r *upkeeppb.RunRequest) (*upkeeppb.RunResponse, error) {
+	fmt.Fprintln(a.err, "Waiting for the open maintenance task to end.")
+	ctx, cancel := a.givenTimeout(cmd)
+	defer cancel()
+	ctx, stop := context.WithTimeout(ctx, cmp.Or(time.Duration(r.Timeout), time.Hour))
+	defer stop()
+	for routine.Sleep(ctx, time.Second) == nil {
+		if opened, err := c.Run(ctx, r); !isBusy(err) {
+			return opened, err
+		}
+	}
+	return nil, fmt.Errorf("the backup has not begun in time: %w", schedule.ErrBusy)
 }

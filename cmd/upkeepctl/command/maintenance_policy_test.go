@@ -210,7 +210,7 @@ func TestEndedProtections(t *testing.T) {
 				t.Errorf("after undoing %q, the policy is\n%s\nwant\n%s", test.line, got, want)
 			}
 		}
-		prints(t, c, "maintenance pause", "Backups", "`upkeepctl maintenance resume --endpoints=")
+		prints(t, c, "maintenance pause", "Backups continue", "`upkeepctl maintenance resume --endpoints=")
 	})
 }
 

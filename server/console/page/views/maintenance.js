@@ -88,7 +88,7 @@ function Steer({ status, again }) {
   };
   const pause = () => act({ line: `${ctl} maintenance pause`, run: async () => {
     await call("upkeep/pause", { reason: "requested in the console" });
-    return "paused all maintenance, including backups, until you resume it";
+    return "paused all maintenance except backups, until you resume it";
   } });
   const resume = () => act({ line: `${ctl} maintenance resume`, run: async () => { await call("upkeep/resume", {}); return "resumed maintenance"; } });
   return html`<form class="block" onSubmit=${run}><h2>Run a task now</h2>
