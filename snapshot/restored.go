@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
 // CheckRestored decides on a file for which Verify has returned ErrMissingHash, for callers without an option to skip
@@ -25,7 +26,7 @@ func CheckRestored(ctx context.Context, path string) error {
 			return notRestoredError{}
 		}
 		// A member that has started may have no such entry in its file yet. But it has removed the note of its restore,
-		// or has no keys. Only a snapshot of etcd is restored without a note.
+		// or has no keys. Only a snapshot of etcd may be restored without a note.
 		bucket, start, end := schema.Key, []byte(nil), []byte(nil)
 		if f.Has(schema.Upkeep) {
 			bucket = schema.Upkeep
@@ -37,6 +38,22 @@ func CheckRestored(ctx context.Context, path string) error {
 		}
 		return nil
 	})
+}
+
+// DataRevision returns the revision whose keys a file has. For a database as a restore has written it, that is the
+// restored revision without the bump, which no client has seen.
+func DataRevision(ctx context.Context, path string) (rev int64, err error) {
+	err = view(ctx, path, FileOptions{}, func(f *backend.File) error {
+		history, err := revision.ReadBounds(f.Scan)
+		from := RestoredFrom{Revision: history.Current}
+		if _, term := f.Applied(); err == nil && term == restoredTerm {
+			start, end := schema.KeyRange(schema.UpkeepRestoredFrom)
+			err = f.Scan(schema.Upkeep, start, end, func(_, v []byte) error { return json.Unmarshal(v, &from) })
+		}
+		rev = from.Revision
+		return err
+	})
+	return rev, err
 }
 
 type notRestoredError struct{}

@@ -25,6 +25,9 @@ type Bounds struct {
 	Current int64
 }
 
+// AllCompacted reports whether only the current revision can be read, as after a bump.
+func (b Bounds) AllCompacted() bool { return b.Compacted >= b.Current }
+
 // ReadBounds reads the bounds as a starting server does. An unfinished compaction counts as finished: it may
 // have deleted revisions already, and a server completes it first. If the database has keys in another
 // format, the error is ErrMalformed.

@@ -6,14 +6,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
-// dropRetention removes the retention from the policy of a restored copy, which may have been made to read its history.
-// The quota stays, because the data may need it.
-func dropRetention(p *schedulepb.Policy, logger *zap.Logger) {
-	if !room.SetsRetention(p) {
+// dropRetention removes the retention from the policy of a restored copy that has history, because the copy may have
+// been made to read it. A bump leaves none. The quota stays, because the data may need it.
+func dropRetention(p *schedulepb.Policy, history revision.Bounds, logger *zap.Logger) {
+	if !room.SetsRetention(p) || history.AllCompacted() {
 		return
 	}
 	logger.Warn(RetentionWarning(time.Duration(p.GetRetention())), zap.Int64("quota-of-policy-bytes", p.Quota))
@@ -22,7 +23,7 @@ func dropRetention(p *schedulepb.Policy, logger *zap.Logger) {
 
 // RetentionWarning says that a restored copy drops the given retention, and how to set it again.
 func RetentionWarning(dropped time.Duration) string {
-	return "this cluster was restored, and inherits the quota of the original's policy, but not the retention; " +
-		"it uses --auto-compaction-retention until you run " +
+	return "this cluster was restored with its history, so it inherits the quota of the original's policy, " +
+		"but not the retention; it uses --auto-compaction-retention until you run " +
 		cmdline.Ctl("maintenance policy set --retention", room.TimeText(dropped))
 }

@@ -240,7 +240,7 @@ func TestLeases(t *testing.T) {
 		lost   int
 	}{
 		{attached, "12", 0},
-		{before, "123", 1}, // lease 4 is lost, because no backup was taken while it existed
+		{before, "1234", 1}, // lease 4 is granted again, because no backup was taken while it existed
 		{before + 1, "23", 0},
 	} {
 		got, _, result := restored(t, r, backup.Target{Revision: test.rev})

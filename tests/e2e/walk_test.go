@@ -222,7 +222,7 @@ func restoreAndServe(t *testing.T, ctlPath, backup string) {
 			ports := ports.Free(t, 1)
 			peerURL := fmt.Sprintf("http://127.0.0.1:%d", ports[0])
 			tool{t, restorer, ""}.run("snapshot", "restore", backup, "--data-dir", dir, "--name", "m0",
-				"--initial-cluster", "m0="+peerURL, "--initial-advertise-peer-urls", peerURL)
+				"--initial-cluster", "m0="+peerURL, "--initial-advertise-peer-urls", peerURL, "--bump-revision=0")
 			m := proc.Single(t, program, dir, peerURL)
 			expect(t, "get", tool{t, ctlPath, m.ClientURL}.run("get", "newkey"), `^newkey\n123\n`)
 			hashes[hashOf(t, m.Client())] = true

@@ -20,7 +20,7 @@ func backupsTo(dir string) cluster.Option {
 	return cluster.Upkeep(func(u *config.Upkeep) { u.BackupTo = dir })
 }
 
-func TestRestoreKeepsTheQuotaAndNamesTheRetention(t *testing.T) {
+func TestRestoreWithHistoryKeepsTheQuotaAndNamesTheRetention(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *network) {
 		repository, dir, file := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "snapshot")
 		c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), backupsTo(repository))
@@ -33,7 +33,7 @@ func TestRestoreKeepsTheQuotaAndNamesTheRetention(t *testing.T) {
 			"restore --from " + repository + " --data-dir " + dir,
 			"snapshot restore " + file + " --data-dir " + t.TempDir(),
 		} {
-			_, notes := runAt(t, c, line)
+			_, notes := runAt(t, c, line+" --bump-revision 0")
 			mustSay(t, notes, "`upkeepctl maintenance policy set --retention 1h`")
 		}
 		db, err := os.ReadFile(filepath.Join(dir, "member", "snap", "db"))

@@ -57,7 +57,7 @@ func TestSnapshotForms(t *testing.T) {
 		if hash, _, _ := strings.Cut(must(ours, `hashkv $DIR/`+name), ","); hash != want {
 			t.Errorf("%s: hash %s, want %s", name, hash, want)
 		}
-		must(ours, `snapshot restore $DIR/`+name+` --data-dir $DIR/ours-`+name)
+		must(ours, `snapshot restore $DIR/`+name+` --bump-revision 0 --data-dir $DIR/ours-`+name)
 		if strings.Contains(flags, "--compress") {
 			decompress(t, path)
 		}

@@ -46,7 +46,7 @@ func TestSnapshot(t *testing.T) {
 			}
 		}
 	}
-	restore := `snapshot restore $DIR/db --data-dir $DIR/`
+	restore := `snapshot restore $DIR/db --bump-revision 0 --data-dir $DIR/`
 	two := ` --name m1 --initial-cluster m0=http://127.0.0.1:1,m1=http://127.0.0.1:2 --initial-advertise-peer-urls http://127.0.0.1:2`
 	compareReads(t, theirs, ours, slices.Concat(
 		formats(`snapshot status $DIR/raw`, `hashkv $DIR/raw`)[:6], formats(`hashkv $DIR/raw`)[:6],
@@ -58,7 +58,8 @@ func TestSnapshot(t *testing.T) {
 			`--timeout 1s snapshot status $DIR/db`, `version`, `snapshot status $DIR/db --timeout 1s`, `hashkv $DIR/raw --timeout 1s`, `-w json snapshot status $DIR/db`,
 			restore+`walled --wal-dir $DIR/wals`, `snapshot status $DIR/two/member/snap/db`, `hashkv $DIR/two/member/snap/db`, restore+`bumped --bump-revision 1000 --mark-compacted`, `hashkv $DIR/one/member/snap/db`,
 			`snapshot status $DIR/one/member/snap/db`, `defrag --data-dir $DIR/one`, `defrag --data-dir /nonexistent`,
-			`snapshot restore $DIR/raw --data-dir $DIR/raw1`, `snapshot restore $DIR/raw --data-dir $DIR/raw1 --skip-hash-check`,
+			`snapshot restore $DIR/raw --data-dir $DIR/raw1`,
+			`snapshot restore $DIR/raw --data-dir $DIR/raw1 --skip-hash-check --bump-revision 0`,
 			`snapshot restore $DIR/damaged --data-dir $DIR/damaged1`),
 		lines(`migrate --data-dir $DIR/one --target-version 3.4`, `migrate --data-dir $DIR/one --target-version 4.0`,
 			`migrate --data-dir $DIR/one --target-version x`, `migrate --data-dir $DIR/one --target-version 3.8`,
@@ -131,7 +132,7 @@ func checkOwnFileCommands(t *testing.T, s *session) {
 	expect(`snapshot verify $DIR/raw`, 1, "")
 	expect(`check $DIR/db`, 0, "<DIR>/db is sound\n")
 	expect(`check $DIR/nothing`, 1, "")
-	expect(`snapshot restore $DIR/db --data-dir $DIR/past --to-revision 3`, 0, "")
+	expect(`snapshot restore $DIR/db --data-dir $DIR/past --to-revision 3 --bump-revision 0`, 0, "")
 	past := s.run(step{args: `snapshot status $DIR/past/member/snap/db -w json`})
 	if past.code != 0 || !strings.Contains(past.stdout, `"revision":3,"totalKey":2,`) {
 		t.Errorf("want revision 3 with the keys a and b: %s", past)

@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -82,8 +85,28 @@ func useLostLeaseAgain(t *testing.T, c *cluster.Cluster) {
 	}
 }
 
-// An online restore leaves no key with a lost lease, so that a grant is safe even if it overlaps the restore.
-func TestMembersAgreeOnALostLeaseAfterAnOnlineRestore(t *testing.T) {
+// expiresEverywhere checks that the keys of the lost lease stay for its new TTL, and no longer.
+func expiresEverywhere(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	want := func(keys int) {
+		t.Helper()
+		for _, m := range c.Members() {
+			resp, err := m.Client().Get(t.Context(), "o", clientv3.WithPrefix())
+			if err != nil || len(resp.Kvs) != keys {
+				t.Fatalf("%s: %v, want %d keys: %.200v", m.Name, err, keys, resp)
+			}
+		}
+	}
+	restarted := c.Follower()
+	restarted.Stop()
+	restarted.Restart()
+	time.Sleep(snapshot.RevivedTTL - time.Minute)
+	want(orphans + 1)
+	time.Sleep(2 * time.Minute)
+	want(0)
+}
+
+func TestOnlineRestoreRevivesALostLease(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		rev := loseLease(t, c)
@@ -92,29 +115,46 @@ func TestMembersAgreeOnALostLeaseAfterAnOnlineRestore(t *testing.T) {
 			t.Fatalf("%+v, %v", result, err)
 		}
 		resp, err := c.Client().Get(t.Context(), "owner")
-		if err != nil || len(resp.Kvs) != 1 || resp.Kvs[0].Lease != 0 || resp.Kvs[0].ModRevision != rev {
+		if err != nil || len(resp.Kvs) != 1 || resp.Kvs[0].Lease != lostLease || resp.Kvs[0].ModRevision != rev {
 			t.Errorf("the restored key: %v, %v", resp, err)
 		}
-		useLostLeaseAgain(t, c)
+		expiresEverywhere(t, c)
 	})
 }
 
-// A restore to new directories keeps the history exact, so the members start with keys that name the lost lease.
+// restoreWithLostLease returns three data directories, restored to a revision at which keys had the lost lease.
+func restoreWithLostLease(t *testing.T) (dirs []string) {
+	old, dir := cluster.Start(t, cluster.Members(1)), t.TempDir()
+	rev, file := loseLease(t, old), filepath.Join(dir, "snapshot")
+	old.Member(0).Snapshot(file)
+	old.Member(0).Stop()
+	founders := cluster.Founders(3)
+	for i, m := range founders {
+		dirs = append(dirs, filepath.Join(dir, m.Name))
+		_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
+			SnapshotPath: file, Name: m.Name, DataDir: dirs[i], ToRevision: rev,
+			InitialCluster: config.FormatInitialCluster(founders), InitialAdvertisePeerURLs: m.PeerURLs,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dirs
+}
+
+func TestRestoredDirectoriesReviveALostLease(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		expiresEverywhere(t, cluster.Start(t, cluster.DataDirs(restoreWithLostLease(t)...)))
+	})
+}
+
+// Data that releases up to 0.12.0 have restored can have keys that name a lease which does not exist.
 func TestMembersAgreeOnALostLeaseInRestoredDirectories(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		old, dir := cluster.Start(t, cluster.Members(1)), t.TempDir()
-		rev, file := loseLease(t, old), filepath.Join(dir, "snapshot")
-		old.Member(0).Snapshot(file)
-		old.Member(0).Stop()
-		founders := cluster.Founders(3)
-		var dirs []string
-		for i, m := range founders {
-			dirs = append(dirs, filepath.Join(dir, m.Name))
-			_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
-				SnapshotPath: file, Name: m.Name, DataDir: dirs[i], ToRevision: rev,
-				InitialCluster: config.FormatInitialCluster(founders), InitialAdvertisePeerURLs: m.PeerURLs,
-			})
-			if err != nil {
+		dirs := restoreWithLostLease(t)
+		for _, dir := range dirs {
+			lose := backend.Op{Bucket: schema.Lease, Key: schema.LeaseKey(lostLease), Delete: true}
+			if err := backend.Edit(filepath.Join(dir, "member", "snap", "db"), []backend.Op{lose}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -33,7 +33,7 @@ func TestRestoreSnapshotOfEtcd34(t *testing.T) {
 	for _, tool := range []string{proc.Build(t, "upkeepctl"), proc.Peer(t, "etcdutl")} {
 		dir, peerURL := filepath.Join(t.TempDir(), "restored"), "http://"+ports.Address(t)
 		proc.Run(t, exec.Command(tool, "snapshot", "restore", database, "--skip-hash-check", "--name=m0", "--data-dir="+dir,
-			"--initial-cluster=m0="+peerURL, "--initial-advertise-peer-urls="+peerURL))
+			"--initial-cluster=m0="+peerURL, "--initial-advertise-peer-urls="+peerURL, "--bump-revision=0"))
 		m := proc.Single(t, proc.Build(t, "upkeep"), dir, peerURL)
 		for range 2 {
 			after, err := m.Client().HashKV(t.Context(), m.ClientURL, before.Header.Revision)

@@ -87,7 +87,7 @@ func checkRestore(t *testing.T, client *clientv3.Client, version programs, repos
 	want := awaitBackup(t, client, repository)
 	dir, peerURL := filepath.Join(t.TempDir(), "restored"), proc.PeerURLs(t, "http", 1)[0]
 	proc.Run(t, exec.Command(version.upkeepctl, "restore", "--from", repository, "--data-dir", dir,
-		"--to-revision", fmt.Sprint(want.revision), "--name", "m0",
+		"--to-revision", fmt.Sprint(want.revision), "--bump-revision=0", "--name", "m0",
 		"--initial-cluster", "m0="+peerURL, "--initial-advertise-peer-urls", peerURL))
 	restored := proc.Single(t, version.upkeep, dir, peerURL)
 	defer restored.Stop()
