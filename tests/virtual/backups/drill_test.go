@@ -100,8 +100,7 @@ func TestOnlineRestoreReturnsAnEmptyMemberToItsRepository(t *testing.T) {
 		m := c.Member(0)
 		takeFull(c)
 		m.Snapshot(file)
-		wipe(m)
-		m.Restart()
+		startEmpty(m, dir)
 		waitsFor(c, "does not continue")
 		reports(t, m, "does not continue")
 		if resp, err := m.UpkeepClient().VerifyBackup(t.Context(), &upkeeppb.VerifyBackupRequest{}); err == nil {
