@@ -196,6 +196,9 @@ func (f *fake) ReadTxn(_ context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 // txnLocked executes the success branch if there are no comparisons, and otherwise the failure branch.
 func (f *fake) txnLocked(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: len(r.Compare) == 0}
+	if len(r.Compare) == 1 && r.Compare[0].GetCreateRevision() > 0 { // all other comparisons are false
+		resp.Succeeded = f.at(string(r.Compare[0].Key), f.rev).GetCreateRevision() == r.Compare[0].GetCreateRevision()
+	}
 	ops := r.Failure
 	if resp.Succeeded {
 		ops = r.Success

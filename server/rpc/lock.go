@@ -19,11 +19,11 @@ func (s *lockService) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3loc
 	if err != nil {
 		return nil, err
 	}
-	p, header, _, first, err := s.enter(ctx, r.Name, lease, nil)
+	p, header, isFirst, err := s.enter(ctx, r.Name, lease, nil, false)
 	if err != nil {
 		return nil, err
 	}
-	if first.CreateRevision != p.rev {
+	if !isFirst {
 		if header, err = s.wait(ctx, p, ErrLockExpired); err != nil {
 			return nil, err
 		}

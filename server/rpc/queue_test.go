@@ -32,14 +32,15 @@ func TestFailedCallersLeaveTheQueue(t *testing.T) {
 			deps := f.deps()
 			deps.KV = unreadable{f}
 			h := startWith(t, f, deps, Options{})
-			for _, key := range []string{"q/1", "q/77"} { // the fake does not evaluate comparisons, so the caller's key must exist
+			for _, key := range []string{"q/1", "q/77"} { // the fake cannot create the caller's key
 				must(f.Propose(h.ctx, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key)}}))(t)
 			}
 			if err := call(h); message(err) != "no answer" {
 				t.Fatalf("got %v", err)
 			}
 			last := f.proposed[len(f.proposed)-1].GetTxn()
-			if len(last.GetSuccess()) != 1 || string(last.Success[0].GetRequestDeleteRange().GetKey()) != "q/77" {
+			unlessFirst := last.GetSuccess()[0].GetRequestTxn().GetFailure()
+			if len(unlessFirst) != 1 || string(unlessFirst[0].GetRequestDeleteRange().GetKey()) != "q/77" {
 				t.Errorf("the last write is %v, want the deletion of q/77", last)
 			}
 		})

@@ -129,7 +129,7 @@ func (s service) register(server reflection.GRPCServer) {
 	registerBoth(server, keys.description(), keys)
 	registerBoth(server, &pb.Watch_ServiceDesc, &watchService{service: s, ids: newWatchIDs()})
 	registerBoth(server, &pb.Lease_ServiceDesc, leases)
-	line := queue{kv: keys, leases: leases}
+	line := queue{kv: keys, leases: leases, noTakeover: s.opts.NoTakeover}
 	registerBoth(server, &v3lockpb.Lock_ServiceDesc, &lockService{queue: line})
 	registerBoth(server, &v3electionpb.Election_ServiceDesc, &electionService{queue: line})
 	registerBoth(server, &pb.Cluster_ServiceDesc, &clusterService{service: s})

@@ -294,6 +294,93 @@ func TestCallersWhoGiveUpEarlyLeaveTheQueue(t *testing.T) {
 	})
 }
 
+// A client waits on a member that is then partitioned, gives up, and repeats its call on another member. Whenever the
+// first member returns, the client must keep its place.
+func TestRepeatedCallKeepsItsKey(t *testing.T) {
+	calls := map[string]func(ctx context.Context, m *cluster.Member, lease int64) error{
+		"Lock": func(ctx context.Context, m *cluster.Member, lease int64) error {
+			_, err := locks(m).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("q"), Lease: lease})
+			return err
+		},
+		"Campaign": func(ctx context.Context, m *cluster.Member, lease int64) error {
+			request := &v3electionpb.CampaignRequest{Name: []byte("q"), Lease: lease, Value: []byte("v")}
+			_, err := elections(m).Campaign(ctx, request)
+			return err
+		},
+	}
+	for name, call := range calls {
+		for _, returns := range []string{"before the grant", "after the grant"} {
+			t.Run(name+", "+returns, func(t *testing.T) {
+				virtual.Test(t, func(t *testing.T) {
+					c := cluster.Start(t)
+					leader, first := c.Leader(), c.Follower()
+					c.Put("q/holder", "")
+					lease, results := grant(t, c.Client(), 600), make(chan error, 1)
+					abandoned, giveUp := context.WithCancel(t.Context())
+					go func() { results <- call(abandoned, first, lease) }()
+					time.Sleep(time.Second)
+					c.Partition(first)
+					giveUp()
+					<-results
+					go func() { results <- call(t.Context(), leader, lease) }()
+					time.Sleep(100 * time.Millisecond)
+					if returns == "before the grant" {
+						c.Heal()
+						time.Sleep(leaveTime)
+					}
+					_, err := leader.Client().Delete(t.Context(), "q/holder")
+					must(t, err)
+					must(t, <-results)
+					c.Heal()
+					time.Sleep(leaveTime)
+					if n := count(t, leader.Client(), "q/"); n != 1 {
+						t.Errorf("the queue has %d keys, want that of the holder", n)
+					}
+				})
+			})
+		}
+	}
+}
+
+// leaveTime is longer than a member tries to delete the key of a call that has ended.
+const leaveTime = 15 * time.Second
+
+// The call that a client has given up may be the last one to reach the log. It must not delete a key that the other
+// call has been granted, but only one that still waits.
+func TestLateCallLeavesTheHolderAlone(t *testing.T) {
+	for _, granted := range []bool{true, false} {
+		virtual.Test(t, func(t *testing.T) {
+			c := cluster.Start(t)
+			leader, late := c.Leader(), c.Follower()
+			c.Put("q/holder", "")
+			request := &v3lockpb.LockRequest{Name: []byte("q"), Lease: grant(t, c.Client(), 600)}
+			abandoned, giveUp := context.WithCancel(t.Context())
+			defer giveUp()
+			result := make(chan error, 1)
+			go func() {
+				_, err := locks(leader).Lock(t.Context(), request)
+				result <- err
+			}()
+			time.Sleep(time.Second)
+			go func() { _, _ = locks(late).Lock(abandoned, request) }()
+			time.Sleep(time.Second)
+			c.Partition(late)
+			if granted {
+				_, err := leader.Client().Delete(t.Context(), "q/holder")
+				must(t, err)
+				must(t, <-result)
+			}
+			giveUp()
+			time.Sleep(100 * time.Millisecond)
+			c.Heal()
+			time.Sleep(leaveTime)
+			if n := count(t, leader.Client(), fmt.Sprintf("q/%x", request.Lease)); (n == 1) != granted {
+				t.Errorf("granted is %v, and the lease has %d keys", granted, n)
+			}
+		})
+	}
+}
+
 // A caller that waits outlives its token, but not its user or its permission. If it fails, it leaves no key behind.
 func TestWaiterLosesAccess(t *testing.T) {
 	const denied = "etcdserver: permission denied"

@@ -93,6 +93,7 @@ type checker struct {
 	compactions    []*Op // compactions that may have taken effect
 	unknownDeletes []*Op
 	leases         map[int64][]*Op
+	locks          map[string][]*Op // calls of Lock, by their key
 }
 
 func (c *checker) violate(rule, format string, args ...any) {
@@ -108,6 +109,7 @@ func (c *checker) violate(rule, format string, args ...any) {
 func Check(h *History) *Report {
 	start := time.Now()
 	c := &checker{history: h, report: &Report{}, byValue: map[string]*Op{}, happened: map[*Op]bool{}, leases: map[int64][]*Op{}}
+	c.locks = map[string][]*Op{}
 	c.count()
 	c.buildLog()
 	c.checkAnswers()
@@ -134,6 +136,8 @@ func (c *checker) count() {
 			c.compactions = append(c.compactions, op)
 		case op.Kind == Delete && op.Outcome == Unknown:
 			c.unknownDeletes = append(c.unknownDeletes, op)
+		case op.Kind == Lock:
+			c.locks[op.Key] = append(c.locks[op.Key], op)
 		case op.Kind == Grant, op.Kind == Renew, op.Kind == Revoke:
 			c.leases[op.Lease] = append(c.leases[op.Lease], op)
 		}

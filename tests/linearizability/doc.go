@@ -28,5 +28,8 @@
 // have the same value. If it took effect, this must have happened only once, after the request was sent and before a
 // watcher first saw the value.
 //
+// Some clients compete for a lock, give up their calls, and repeat them on other members. The lock must be granted in
+// turn, and its holder must keep it until its lease ends (locks.go).
+//
 // A history may include restores, which return all keys to an earlier revision, and the contents of backups (restore.go).
 package linearizability

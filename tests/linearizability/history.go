@@ -26,6 +26,7 @@ const (
 	Grant   Kind = "grant"   // Lease with TTL
 	Renew   Kind = "renew"   // Lease; its TTL starts again
 	Revoke  Kind = "revoke"  // Lease
+	Lock    Kind = "lock"    // with Lease; Key is the key in the queue
 	Compact Kind = "compact" // up to AtRev
 )
 

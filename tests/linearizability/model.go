@@ -187,7 +187,9 @@ func (c *checker) keyOperations() []porcupine.Operation {
 			}
 		}
 	}
-	return append(out, c.restoreOperations(nobody)...)
+	out = append(out, c.restoreOperations(nobody)...)
+	// The model needs the request of each write, which is unknown for the keys of the lock.
+	return slices.DeleteFunc(out, func(op porcupine.Operation) bool { return isLockKey(op.Input.(step).key) })
 }
 
 func (c *checker) addWrites(op *Op, rev, ret int64, add func(int, int64, int64, step, answer)) {

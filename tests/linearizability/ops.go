@@ -68,6 +68,8 @@ func (c *checker) checkAnswer(op *Op) {
 		c.checkRead(op, op.Rev)
 	case Past:
 		c.checkRead(op, op.AtRev)
+	case Lock:
+		c.checkGrant(op)
 	case Revoke:
 		c.checkEnd(op.Lease, op.Rev)
 	case Compact:
@@ -110,6 +112,8 @@ func (c *checker) checkError(op *Op) {
 		if op.AtRev != 0 {
 			allowed = append(allowed, "OutOfRange")
 		}
+	case Lock:
+		allowed = append(allowed, "Unknown") // as in etcd, the service drops the codes
 	case Grant:
 		allowed = append(allowed, "FailedPrecondition") // the client retried the grant, and the lease exists already
 	}
@@ -181,6 +185,10 @@ func (c *checker) checkSight(tx *transaction, op *Op) {
 func (c *checker) explain(rev int64) {
 	tx := c.log.at(rev)
 	if tx.op != nil || len(tx.events) == 0 {
+		return
+	}
+	if isLockKey(tx.events[0].KV.Key) {
+		c.explainLock(rev, tx)
 		return
 	}
 	if !tx.events[0].Delete {

@@ -77,9 +77,13 @@ func (n *processes) work(seed uint64, length time.Duration) {
 		endpoints = append(endpoints, linearizability.Endpoint{Name: m.Name, URL: m.ClientURL, LateHeaders: n.programs[i].etcd})
 	}
 	n.rec = linearizability.NewRecorder(seed)
-	run, err := linearizability.StartLoad(n.rec, seed, endpoints, linearizability.Load{
+	load := linearizability.Load{
 		Clients: 9, Keys: 8, Timeout: 2 * time.Second, Pause: 15 * time.Millisecond, Tasters: 3, LeaseTTL: 1,
-	})
+	}
+	if !n.isMixed() {
+		load.Lockers = 3
+	}
+	run, err := linearizability.StartLoad(n.rec, seed, endpoints, load)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,27 @@ func (p *pair) begin(st step) error {
 	p.waits = append(p.waits, st.call)
 	clear(p.caughtUp)
 	p.caughtUp[st.member] = true
-	return p.resolve()
+	if err := p.resolve(); err != nil || own == 0 {
+		return err
+	}
+	// The call has found its key, which is a listed difference. One more write keeps the revisions in step.
+	switch ours, theirs := p.ours.version(st.member, key), p.theirs.version(st.member, key); {
+	case ours > 0 && theirs == 0: // the call has failed, and etcd has deleted the key of the holder
+		return p.ours.do(step{member: st.member, req: &pb.DeleteRangeRequest{Key: key}}).err
+	case ours == theirs+1: // Upkeep has taken the key over
+		again := &pb.PutRequest{Key: key, IgnoreValue: true, IgnoreLease: true}
+		return p.theirs.do(step{member: st.member, req: again}).err
+	}
+	return nil
+}
+
+// version returns the version of a key, or 0 if it cannot be read.
+func (s *side) version(member int, key []byte) int64 {
+	a := s.do(step{member: member, req: &pb.RangeRequest{Key: key}})
+	if a.err != nil || len(a.messages[0].(*pb.RangeResponse).Kvs) == 0 {
+		return 0
+	}
+	return a.messages[0].(*pb.RangeResponse).Kvs[0].Version
 }
 
 // resolve checks the waiting calls in the order of their arrival. It compares the answers of the calls that no longer
@@ -239,6 +259,9 @@ func (g giveUp) play(p *pair, st step) error {
 		w.cancel()
 		<-w.done
 		prefix, key := place(w.st.req)
+		if s == p.ours && s.version(w.st.member, key) > 1 { // a Proclaim counts as a takeover, so the key stays
+			s.do(step{member: w.st.member, req: &pb.DeleteRangeRequest{Key: key}})
+		}
 		left <- s.until(fmt.Sprintf("%v to leave the queue", w.st), func() bool {
 			_, own := s.queue(w.st.member, prefix, key)
 			return own == 0 || own != w.rev
