@@ -51,7 +51,8 @@
 //     know, so it may act although a quorum still has its disks.
 //
 // It may go unreported if the forced cluster has lost the forced member and has moved to new addresses, if the forced
-// member had no data and its flags named no other member, or if two members were each restored as a cluster of one.
+// member had no data and its flags named no other member, or if two members were each restored as a cluster of one, and
+// their flags do not name each other (server/internal/joining/separate.go).
 //
 // In two cases, the wrong side yields:
 //

@@ -83,7 +83,8 @@ func TestRestoredAloneBesideMajority(t *testing.T) {
 		restoreAs(t, m, file, cluster.Founders(1))
 		m.Restart()
 		time.Sleep(15 * time.Second)
-		expectRival(t, "has the data of cluster", c.Members()...)
+		expectRival(t, "has the data of cluster", c.Members()[1:]...)
+		expectRival(t, "its data is that of a cluster of one", m)
 		m.Stop()
 	})
 }
