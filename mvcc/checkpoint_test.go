@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,7 +47,7 @@ func (c checkpointed) checkpointPath() string { return c.cfg.Checkpoints.Path }
 func (f *fixture) checkpoint() error {
 	f.checkpoints.stop()
 	defer f.checkpoints.start()
-	return f.checkpoints.write(context.Background())
+	return f.checkpoints.write(context.Background(), zap.InfoLevel)
 }
 
 // reopened opens the store again. The store must reject the checkpoint with an error that contains the given text, or
@@ -271,7 +272,7 @@ func TestCheckpointWithoutNewestChange(t *testing.T) {
 	defer c.checkpoints.start()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	must(t, c.checkpoints.write(ctx))
+	must(t, c.checkpoints.write(ctx, zap.InfoLevel))
 	c.reopened("")
 	if c.Revision() != 1000 {
 		t.Errorf("revision %d, want 1000", c.Revision())
@@ -334,6 +335,41 @@ func TestCheckpointOnSmallDisk(t *testing.T) {
 			t.Errorf("with %d bytes free, Close has written a checkpoint: %v, and has warned: %v", free, written, warned)
 		}
 	}
+}
+
+// With Always, one change is enough for a checkpoint, but an idle store or one in a foreign directory writes none.
+func TestChecksumsAreSavedWhileRunning(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCheckpointed(t)
+		var displaced atomic.Bool
+		c.cfg.Checkpoints.Always = true
+		c.cfg.Checkpoints.InPlace = func() error {
+			if displaced.Load() {
+				return errors.New("displaced")
+			}
+			return nil
+		}
+		c.reopen()
+		for i, step := range []struct {
+			puts      int
+			displaced bool
+			unread    int64
+		}{{1, false, 0}, {1, true, 1}, {0, false, 0}} {
+			displaced.Store(step.displaced)
+			for range step.puts {
+				c.put("a", "v")
+			}
+			time.Sleep(checkpointInterval + time.Second)
+			if got := c.checkpoints.unread.Load(); got != step.unread {
+				t.Errorf("step %d: %d changes have no saved checksum, want %d", i, got, step.unread)
+			}
+		}
+		must(t, os.Remove(c.checkpointPath()))
+		time.Sleep(10 * checkpointInterval)
+		if _, err := os.Stat(c.checkpointPath()); err == nil {
+			t.Error("an idle store has written a checkpoint")
+		}
+	})
 }
 
 // TestCheckpointsWhileRunning checks that a running store writes a checkpoint once a start would have to

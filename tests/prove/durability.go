@@ -253,6 +253,30 @@ func durabilityMutations() []mutation {
 		mutated: "if end > s.size {",
 		tests:   []suite{{"mvcc", "TestEveryReaderFindsDamage"}},
 	}, {
+		what:    "damage: checksums are not saved while a member runs",
+		pkg:     "mvcc",
+		old:     "savesChecksums := c.cfg.Always &&",
+		mutated: "savesChecksums := false &&",
+		tests:   []suite{{"tests/virtual/integrity", "TestDamageAfterCrashOfLoneMember"}},
+	}, {
+		what:    "damage: an outvoted member serves keys",
+		pkg:     "server/internal/healing",
+		old:     "return h.WantsComparison() && h.hasAlarm() &&",
+		mutated: "return false &&",
+		tests:   []suite{{"tests/virtual/integrity", "TestOutvotedMemberWithdraws"}},
+	}, {
+		what:    "locks: a call that was given up deletes the key of its repetition",
+		pkg:     "server/rpc",
+		old:     "r.Compare = append(r.Compare, modifiedAt(p.key, p.mod))",
+		mutated: "",
+		tests:   []suite{{"tests/linearizability", "TestRepeatedLocks"}, {"tests/cluster", "TestRepeatedCallKeepsItsKey"}},
+	}, {
+		what:    "locks: a call that reaches the log late deletes the key of the holder",
+		pkg:     "server/rpc",
+		old:     "if p.mod != p.rev {",
+		mutated: "if false {",
+		tests:   []suite{{"tests/cluster", "TestLateCallLeavesTheHolderAlone"}},
+	}, {
 		what:    "damage: a start takes its checksums from damaged changes",
 		pkg:     "mvcc",
 		old:     "view.DamagedUpTo() > got.confirmed &&",

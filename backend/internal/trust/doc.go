@@ -30,9 +30,10 @@
 // members with such data, or with a copy that was not compared yet, cannot outvote a member whose checksums confirm
 // its data: this counts as a tie.
 //
-// The store writes a checkpoint at each clean stop, and after 100,000 changes or more. It keeps the previous one if the
-// new one needs more than a quarter of the free disk space. If a compaction has passed the last checkpoint, a start
-// after a crash finds wrong changes, but not lost ones.
+// The store writes a checkpoint at each clean stop, and every minute while there are changes. With a large index, it
+// waits longer, so that this takes one percent of the time, unless there are 100,000 changes or more. It keeps the
+// previous checkpoint if the new one needs more than a quarter of the free disk space. If a compaction has passed the
+// last checkpoint, a start after a crash finds wrong changes, but not lost ones.
 //
 // From then on, each commit updates the Sums, and the store supplies an Expectation for the changes. A Scrubber
 // compares the file with both: on request, during each copy and each snapshot, and before a small file is sealed.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +33,9 @@ func TestDamagedMemberIsNotBackedUp(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		m := c.Follower()
-		m.Kill() // the start then computes the checksums from the damaged file, so only a comparison can tell
+		// The start then computes the checksums from the damaged file, so only a comparison can tell.
+		m.Kill()
+		check(t, os.RemoveAll(filepath.Join(filepath.Dir(m.DatabaseFile()), "index.checkpoint")))
 		content, err := os.ReadFile(m.DatabaseFile())
 		check(t, err)
 		hit := 0

@@ -53,6 +53,22 @@ func TestCrashSoonAfterDamage(t *testing.T) {
 	})
 }
 
+// A lone member crashes two minutes after a write, whose value is then corrupted. The start must notice this.
+func TestDamageAfterCrashOfLoneMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.LongRun())
+		m := c.Member(0)
+		fill(c)
+		c.Put("k", "precious")
+		time.Sleep(2 * time.Minute)
+		m.Kill()
+		m.DamageValue("precious")
+		m.Run()
+		c.Wait("the member to repair itself", func() bool { return m.Running() && read(t, m, "k") == nil })
+		m.Repaired()
+	})
+}
+
 func keepsLittleLog() cluster.Option {
 	return cluster.Configure(func(c *config.Config) {
 		c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = 20, 10, -1

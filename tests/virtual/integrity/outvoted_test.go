@@ -5,6 +5,13 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -24,6 +31,97 @@ func TestCopyDoesNotOutvoteTheSoundMember(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		if read(t, sound, "k") != nil {
 			t.Error("the sound member does not answer")
+		}
+	})
+}
+
+// rebuildByCommand rebuilds a member with --disarm. from is nil to copy the majority.
+func rebuildByCommand(t *testing.T, c *cluster.Cluster, m, from *cluster.Member) *schedulepb.Run {
+	parameters := []*schedulepb.Parameter{{Name: "disarm", Value: "true"}}
+	if from != nil {
+		parameters = append(parameters, &schedulepb.Parameter{Name: "from", Value: identity.Hex(from.Server().ID())})
+	}
+	return run(t, c, &upkeeppb.RunRequest{
+		Kind: schedulepb.Kind_REBUILD, Members: []uint64{m.Server().ID()}, Parameters: parameters,
+	})
+}
+
+// The comparison after a crash names a member that does not rebuild itself. It must serve no keys until its repair.
+func TestOutvotedMemberWithdraws(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := precious(t, cluster.Upkeep(func(u *config.Upkeep) { u.Settle = time.Minute }))
+		m := c.Follower()
+		diverge(m, "precious")
+		c.MoveLeader(m)
+		watch, err := pb.NewWatchClient(m.Client().ActiveConnection()).Watch(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.WaitFor(10*time.Minute, "the alarm", func() bool { return len(corruptAlarms(c)) > 0 })
+		time.Sleep(10 * time.Second)
+		if _, err := watch.Recv(); err == nil || c.Leader() == m {
+			t.Errorf("the watch has returned %v, and %s leads", err, c.Leader().Name)
+		}
+		for _, stop := range []func(){m.Stop, m.Kill} {
+			if read(t, m, "k") == nil || read(t, c.Leader(), "k") != nil {
+				t.Error("other members refuse reads than the outvoted one")
+			}
+			stop()
+			m.Run()
+			time.Sleep(10 * time.Second)
+		}
+		if _, err := m.Client().Get(t.Context(), "k", clientv3.WithSerializable()); err == nil {
+			t.Error("the member serves keys after a crash")
+		}
+		if ended := rebuildByCommand(t, c, m, nil); ended.State != schedulepb.Run_SUCCEEDED {
+			t.Fatal(ended.Message)
+		}
+		c.Wait("the member to serve", func() bool { return read(t, m, "k") == nil })
+		m.Repaired()
+	})
+}
+
+// Two members have the same corruption, and outvote the third. Its data must survive a restart, and repair the others.
+func TestWronglyOutvotedMemberRemainsASource(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := precious(t, cluster.Upkeep(func(u *config.Upkeep) { u.Settle = time.Minute }))
+		right, wrong := c.Member(0), c.Members()[1:]
+		right.Kill() // with confirmed data, it would not be outvoted
+		right.Restart()
+		for _, m := range wrong {
+			diverge(m, "precious")
+		}
+		check(t, c)
+		right.Stop()
+		right.Run()
+		time.Sleep(10 * time.Second)
+		if alarms := corruptAlarms(c); len(alarms) != 1 || alarms[0] != right.Server().ID() || read(t, right, "k") == nil {
+			t.Fatalf("%s is not outvoted; there are alarms for %x", right.Name, alarms)
+		}
+		for _, m := range wrong {
+			if ended := rebuildByCommand(t, c, m, right); ended.State != schedulepb.Run_SUCCEEDED {
+				t.Fatal(ended.Message)
+			}
+			m.Repaired()
+		}
+		if ended := rebuildByCommand(t, c, right, nil); len(c.Alarms()) > 0 {
+			t.Fatalf("the alarm stays: %s", ended.Message)
+		}
+		for _, m := range c.Members() {
+			c.Wait(m.Name+" to serve", func() bool { return read(t, m, "k") == nil })
+		}
+	})
+}
+
+// As in etcd, an alarm that a client raises stops only writes.
+func TestAlarmOfAClientRefusesNoReads(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := precious(t)
+		m := c.Follower()
+		m.RaiseAlarm(pb.AlarmType_CORRUPT)
+		m.WaitAlarm(pb.AlarmType_CORRUPT, true)
+		if err := read(t, m, "k"); err != nil {
+			t.Error(err)
 		}
 	})
 }

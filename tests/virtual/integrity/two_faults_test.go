@@ -54,8 +54,11 @@ func TestAlarmOutlastsDamageThatEndsWithoutARebuild(t *testing.T) {
 		m.Reconfigure(heals)
 		m.Restart()
 		time.Sleep(10 * time.Second)
-		if err := read(t, m, "second"); err != nil {
-			t.Fatalf("the damage has ended, but a read fails: %v", err)
+		if damage := m.Server().Replica().Backend.Damage(); damage != nil {
+			t.Fatalf("the damage has not ended: %v", damage)
+		}
+		if read(t, m, "k") == nil {
+			t.Error("the outvoted member serves keys")
 		}
 		if alarms := corruptAlarms(c); len(alarms) != 1 || alarms[0] != m.Server().ID() {
 			t.Errorf("%s still differs in the key k, but CORRUPT is raised for %x", m.Name, alarms)
