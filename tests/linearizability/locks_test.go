@@ -65,7 +65,7 @@ func TestRepeatedLocks(t *testing.T) {
 }
 
 // The same load must expose members that clean up a call as etcd does.
-func TestRepeatedLocksLikeEtcd(t *testing.T) {
+func TestLikeEtcdLosesLocks(t *testing.T) {
 	report := lin.Check(competeForLock(t, cluster.LikeEtcd()))
 	if !slices.ContainsFunc(report.Violations, func(v lin.Violation) bool { return v.Rule == "lock lost" }) {
 		t.Errorf("no holder has lost its lock: %v", report.Violations)

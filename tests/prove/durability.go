@@ -269,7 +269,10 @@ func durabilityMutations() []mutation {
 		pkg:     "server/rpc",
 		old:     "r.Compare = append(r.Compare, modifiedAt(p.key, p.mod))",
 		mutated: "",
-		tests:   []suite{{"tests/linearizability", "TestRepeatedLocks"}, {"tests/cluster", "TestRepeatedCallKeepsItsKey"}},
+		tests: []suite{
+			{"tests/linearizability", "TestRepeatedLocks"},
+			{"tests/cluster", "TestRepeatedCallKeepsItsKey"},
+		},
 	}, {
 		what:    "locks: a call that reaches the log late deletes the key of the holder",
 		pkg:     "server/rpc",

@@ -95,7 +95,8 @@ func TestWronglyOutvotedMemberRemainsASource(t *testing.T) {
 		right.Stop()
 		right.Run()
 		time.Sleep(10 * time.Second)
-		if alarms := corruptAlarms(c); len(alarms) != 1 || alarms[0] != right.Server().ID() || read(t, right, "k") == nil {
+		alarms := corruptAlarms(c)
+		if len(alarms) != 1 || alarms[0] != right.Server().ID() || read(t, right, "k") == nil {
 			t.Fatalf("%s is not outvoted; there are alarms for %x", right.Name, alarms)
 		}
 		for _, m := range wrong {
