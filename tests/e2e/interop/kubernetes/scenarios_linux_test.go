@@ -96,6 +96,11 @@ func (r *release) install() {
 	// The root file system is read-only, but a compressed snapshot needs a temporary file.
 	r.ctl(0, "snapshot", "save", "--compress", "/var/lib/upkeep/saved.db.zst")
 	r.ctl(0, "snapshot", "status", "/var/lib/upkeep/saved.db.zst")
+
+	r.inside = false
+	if err := r.put("stranger"); err == nil || !strings.Contains(err.Error(), "own machines") {
+		r.t.Errorf("a write from another address, without a choice in the values: %v", err)
+	}
 }
 
 func (r *release) losePods() {
