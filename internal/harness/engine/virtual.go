@@ -97,6 +97,7 @@ func (c *Cluster) configure(number int, cfg *config.Config) {
 	if c.settings.ClientTLS != nil {
 		cfg.ClientTLS, cfg.PeerTLS = c.settings.MemberTLS, c.settings.MemberTLS
 	}
+	cfg.MayStartEmpty = true
 	c.flags.Store(cfg)
 	c.backups.use(cfg.Upkeep.BackupTo)
 	cfg.AdvertiseClientURLs = []url.URL{*c.clientURL(number)}

@@ -23,6 +23,9 @@ const stopTimeout = 15 * time.Second
 // completeVariable sets config.Config.JoinIsComplete in a member.
 const completeVariable = "UPKEEP_JOIN_IS_COMPLETE"
 
+// emptyVariable sets config.Config.MayStartEmpty in a member.
+const emptyVariable = "UPKEEP_MAY_START_EMPTY"
+
 type state int
 
 const (
@@ -100,6 +103,7 @@ func (m *process) startLocked() {
 	if plan.formsItself() && plan.Added == 0 && !p.config.Continues && m.current == nil {
 		environ = append(slices.Clip(environ), completeVariable+"=1") // later, other machines may have joined
 	}
+	environ = append(slices.Clip(environ), emptyVariable+"=1")
 	alive, ended := context.WithCancel(p.life)
 	program, args := cmp.Or(plan.Programs[m.Number], p.config.Program), append(args, p.flagsFor(m.Number)...)
 	started, err := subprocess.StartMember(program, args, environ, m.onLine, func(err error) {

@@ -22,6 +22,9 @@ const repositoryRetry = 5 * time.Second
 // repository has backups. It has then probably lost its volume, and would tell clients that their keys do not exist.
 // It blocks while the repository cannot be read.
 func (s *Starter) checkLostVolume(ctx context.Context) error {
+	if s.Config.MayStartEmpty {
+		return nil
+	}
 	to := s.Config.Upkeep.BackupTo
 	for to != "" && foundsAlone(s.Config) {
 		repository, err := s.Repository(to)
