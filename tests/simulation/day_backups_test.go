@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
@@ -97,6 +99,9 @@ func (d *day) restoreRevision(rev int64) error {
 
 func (d *day) restoreTime(h *linearizability.History, at time.Time) error {
 	plan, err := d.keeper.repository.PlanRestore(d.t.Context(), backup.Target{At: at})
+	if bounds := unseenTime.FindStringSubmatch(fmt.Sprint(err)); bounds != nil {
+		return checkBounds(h, at.Sub(d.load.start), bounds[1], bounds[2])
+	}
 	if err != nil {
 		return err
 	}
@@ -108,6 +113,21 @@ func (d *day) restoreTime(h *linearizability.History, at time.Time) error {
 	}
 	_, err = d.keeper.restoreInto(d.load, plan)
 	return err
+}
+
+// unseenTime matches the refusal of a time that the member has not seen, with the revisions before and after it.
+var unseenTime = regexp.MustCompile(`is unknown\. It was (\d+) at \S+, and (\d+) at`)
+
+// checkBounds returns an error unless the newest revision at a time of the history can lie between two revisions.
+func checkBounds(h *linearizability.History, at time.Duration, before, after string) error {
+	low, _ := strconv.ParseInt(before, 10, 64) // digits, by unseenTime
+	high, _ := strconv.ParseInt(after, 10, 64)
+	for _, op := range acknowledgedWrites(h) {
+		if (op.ReturnTime < at && op.Rev > high) || (op.CallTime > at && op.Rev <= low) {
+			return fmt.Errorf("the revisions %d to %d of the time %v contradict a write: %v", low, high, at, op)
+		}
+	}
+	return nil
 }
 
 // checkMoment returns an error if rev cannot have been the newest revision at a time of the history. The state at rev
