@@ -87,7 +87,7 @@ func (h Health) IsLearner() bool {
 
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
-	if err := cmp.Or(h.Held(), h.Stall(), h.Gate.Refusal(serving.Data|serving.Log)); err != nil {
+	if err := cmp.Or(h.Held(), h.Stall(), h.Gate.Refusal(serving.Data|serving.Log|serving.Unity)); err != nil {
 		return errors.New(cmdline.Plain(err.Error()))
 	}
 	switch {

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -64,6 +65,41 @@ func TestSeparateClustersOfOne(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		succeed(t, putOnce(t, first))
 		first.Stop()
+	})
+}
+
+// The way out needs the status and a snapshot, and with authentication, both need a login.
+func TestSeparateClusterAcceptsLogins(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		restoreEachAlone(t, c)
+		first, second := c.Member(0), c.Member(1)
+		first.Run()
+		first.AwaitReady()
+		client := first.Client()
+		_, _ = client.UserAdd(t.Context(), "root", "secret") // AuthEnable fails without these
+		_, _ = client.UserGrantRole(t.Context(), "root", "root")
+		_, err := client.AuthEnable(t.Context())
+		succeed(t, err)
+		second.Run()
+		time.Sleep(10 * time.Second)
+
+		login, err := client.Authenticate(t.Context(), "root", "secret")
+		succeed(t, err)
+		root := metadata.AppendToOutgoingContext(t.Context(), "token", login.Token)
+		status, err := client.Status(root, first.ClientURL())
+		succeed(t, err)
+		if !strings.Contains(fmt.Sprint(status.Errors), "its data is that of a cluster of one") {
+			t.Errorf("the status has the errors %q", status.Errors)
+		}
+		rescued, err := client.Snapshot(root)
+		succeed(t, err)
+		_, err = io.Copy(io.Discard, rescued)
+		succeed(t, errors.Join(err, rescued.Close()))
+		if _, err := client.Put(root, "k", ""); err == nil {
+			t.Error("the member has accepted a write")
+		}
+		kill(first, second)
 	})
 }
 
