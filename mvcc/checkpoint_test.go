@@ -372,6 +372,30 @@ func TestChecksumsAreSavedWhileRunning(t *testing.T) {
 	})
 }
 
+// One slow checkpoint says nothing about the cost of the next, but a series of them does.
+func TestChecksumsAreSavedAfterAStall(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCheckpointed(t)
+		var stalls atomic.Int64
+		c.cfg.Checkpoints.Always = true
+		c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) {
+			if stalls.Add(-1) >= 0 {
+				time.Sleep(30 * time.Second)
+			}
+			return 1 << 40, nil
+		}
+		c.reopen()
+		for i, step := range []struct{ stalls, unread int64 }{{1, 0}, {0, 0}, {1, 0}, {1, 0}, {0, 1}} {
+			stalls.Store(step.stalls)
+			c.put("a", "v")
+			time.Sleep(2 * checkpointInterval)
+			if got := c.checkpoints.unread.Load(); got != step.unread {
+				t.Errorf("step %d: %d changes have no saved checksum, want %d", i, got, step.unread)
+			}
+		}
+	})
+}
+
 // TestCheckpointsWhileRunning checks that a running store writes a checkpoint once a start would have to
 // read many changes, and not before.
 func TestCheckpointsWhileRunning(t *testing.T) {
