@@ -249,8 +249,8 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "damage: a snapshot ends before it is checked",
 		pkg:     "backend",
-		old:     "if end == s.size {",
-		mutated: "if end > s.size {",
+		old:     "if end == s.size ||",
+		mutated: "if end > s.size ||",
 		tests:   []suite{{"mvcc", "TestEveryReaderFindsDamage"}},
 	}, {
 		what:    "damage: checksums are not saved while a member runs",
