@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -91,5 +92,23 @@ func TestUnreadableMetaPageEndsTheProcess(t *testing.T) {
 	cmd.Env = append(os.Environ(), child+"=1", "TMPDIR="+t.TempDir())
 	if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), "panic: read the meta pages") {
 		t.Errorf("the process has ended with %v:\n%s", err, out)
+	}
+}
+
+// The page that names the buckets is the first one that a snapshot reads through the memory map.
+func TestSnapshotSurvivesADamagedRootPage(t *testing.T) {
+	b := withLeaves(t)
+	defer b.Close()
+	s, err := b.Snapshot(t.Context())
+	must(t, err)
+	defer s.Close()
+	file, err := os.OpenFile(b.Path(), os.O_WRONLY, 0)
+	must(t, err)
+	defer file.Close()
+	root := int64(s.source.shared.tx.Cursor().Bucket().Root())
+	_, err = file.WriteAt(make([]byte, dbfile.NewPageBytes), root*int64(dbfile.NewPageBytes))
+	must(t, err)
+	if _, err := s.WriteTo(io.Discard); !errors.Is(err, ErrCorrupt) || b.Damage() == nil {
+		t.Errorf("the snapshot has ended with %v, and the known damage is %v", err, b.Damage())
 	}
 }
