@@ -77,6 +77,26 @@ func TestSnapshotLacksDeletedValues(t *testing.T) {
 	}
 }
 
+// A chunk can begin far from the header that tells whether its pages are in use.
+func TestSnapshotOfLongValues(t *testing.T) {
+	b := open(t, Config{})
+	defer closeAndCheck(t, b)
+	const repeats = 500_000
+	for i, word := range []string{"public", "secret", "public"} {
+		put(b, 2+i, strings.Repeat(word, repeats))
+		flush(t, b)
+	}
+	background(t, b, []Op{{Bucket: schema.Key, Key: revKey(3), Delete: true}})
+	flush(t, b)
+	s, err := b.Snapshot(t.Context())
+	must(t, err)
+	defer s.Close()
+	image := imageFrom(t, s, 0)
+	if n := bytes.Count(image, []byte("public")); n != 2*repeats || bytes.Contains(image, []byte("secret")) {
+		t.Errorf("the snapshot has a secret, or %d instead of %d public words", n, 2*repeats)
+	}
+}
+
 // editedByBolt changes a file as another program would. bbolt then stores its free list in the file.
 func editedByBolt(t *testing.T, edit func(*bolt.Bucket) error) *Backend {
 	b := holed(t, Config{}, 300)
