@@ -201,3 +201,35 @@ func TestEnablingAuthenticationEndsAnonymousWatchers(t *testing.T) {
 		}
 	})
 }
+
+// The Go client has all its watchers in one stream. After a compaction, it could not resume a quiet one.
+func TestRevocationSparesOtherWatchersOfGoClient(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		shop, err := c.logIn("shop", "first")
+		must(t, err)
+		lost, kept := shop.Watch(ctx, "/prices/tea"), shop.Watch(ctx, "/shop/cart")
+		var last *clientv3.PutResponse
+		for range 3 {
+			last, err = root.Put(ctx, "other", "")
+			must(t, err)
+		}
+		_, err = root.Compact(ctx, last.Header.Revision)
+		must(t, err)
+		c.write("users", "{root: {password-file: root}, shop: {password-file: shop, read: [/shop/]}}", "m0")
+		for _, key := range []string{"/prices/tea", "/shop/cart"} {
+			_, err = root.Put(ctx, key, "new")
+			must(t, err)
+		}
+		if r := <-kept; len(r.Events) != 1 {
+			t.Errorf("the watcher with a permission got %v, %v", r.Events, r.Err())
+		}
+		if r := <-lost; len(r.Events) != 0 || ctx.Err() != nil {
+			t.Errorf("the watcher without a permission got %v, %v", r.Events, ctx.Err())
+		}
+	})
+}
