@@ -9,6 +9,12 @@ func accessMutations() []mutation {
 		mutated: "case !isRemote || ip.IsValid():",
 		tests:   []suite{{"server/internal/perimeter", "TestOwnMachines"}},
 	}, {
+		what:    "access: an unlisted machine takes a pod out of its Service",
+		pkg:     "server/internal/joining",
+		old:     "&&\n\t\tm.Guard.CheckPeer(ctx, host) == nil",
+		mutated: "",
+		tests:   []suite{{"server/internal/joining", "TestOnlyOwnMachinesCompete"}},
+	}, {
 		what:    "access: a page whose name leads to the member counts as its own",
 		pkg:     "server/httpapi",
 		old:     "return !reads && c.mayBeRebound(r)",
