@@ -22,6 +22,9 @@ type FoundingState struct {
 	Self Founder `json:"self"`
 	// Set is the latest set that the machine has collected. If the machine is a founder, its cluster was founded with this set.
 	Set Set `json:"founders,omitempty"`
+	// Contacts are the peer URLs of the members of the cluster that the machine has joined, as of that time. They may
+	// all be outside --join, and the machine must know its leader before it can receive the member list.
+	Contacts []string `json:"contacts,omitempty"`
 }
 
 // Machine is a machine without data. Its methods can be called concurrently. A single lock covers the checks and the writes to the disk, so
@@ -116,13 +119,14 @@ func (m *Machine) startLocked(s Set, create func(Set) error) error {
 }
 
 // Join makes this machine a member of an existing cluster, with the given name and URLs. The function create must write an empty log.
-func (m *Machine) Join(name string, peerURLs []string, create func() error) error {
+func (m *Machine) Join(name string, peerURLs, contacts []string, create func() error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.started {
 		return ErrStarted
 	}
-	if err := m.saveLocked(FoundingState{Self: Founder{ID: m.mu.state.Self.ID, Name: name, PeerURLs: peerURLs}}); err != nil {
+	self := Founder{ID: m.mu.state.Self.ID, Name: name, PeerURLs: peerURLs}
+	if err := m.saveLocked(FoundingState{Self: self, Contacts: contacts}); err != nil {
 		return err
 	}
 	m.mu.started = true

@@ -193,7 +193,7 @@ func (w *world) join(c *computer, d Decision) error {
 		return nil
 	}
 	w.log("m%d is added to cluster %.4s", c.number, token)
-	return c.run.machine.Join(fmt.Sprint("m", c.number), nil, func() error {
+	return c.run.machine.Join(fmt.Sprint("m", c.number), nil, nil, func() error {
 		err := w.write(c, token)
 		if err == nil {
 			w.clusters[token].members[c.number] = c.state.Self.ID // it can vote now

@@ -183,7 +183,8 @@ func (g *Guard) CheckPeer(ctx context.Context, address string) error {
 	}
 	return g.check(ctx, address, &g.peers, func(ip netip.Addr) error {
 		return status.Errorf(codes.Unavailable, "%s is neither in --join nor the address of a member: if a member has "+
-			"moved there, correct its peer URL with `member update`; if addresses are translated between the "+
+			"moved there, correct its peer URL with `member update`; if that needs a quorum, or if it has joined "+
+			"while the refusing member was down, add it to --join there; if addresses are translated between the "+
 			"machines, start all of them with the same --join-token-file", ip)
 	})
 }

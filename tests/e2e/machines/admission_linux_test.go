@@ -76,6 +76,57 @@ func TestUnlistedMachineJoinsAfterMemberAdd(t *testing.T) {
 	w.Stop()
 }
 
+// m3 misses the addition of m4 and m5, and no member that it knows can vouch for them. They need it for a majority.
+func TestMemberThatKnowsNoRunningOne(t *testing.T) {
+	n, m1, m2, m3 := running(t)
+	m1.ctl("maintenance", "policy", "set", "--voters=0")
+	m3.Stop()
+	for _, last := range []string{"4", "5"} {
+		m := n.machine("m"+last, subnet+last)
+		m1.whenHealthy("member", "add", "new", "--learner", "--peer-urls", "http://"+subnet+last+":2380")
+		m.start(join()...)
+		m.serves()
+		wait.ForSuccess(t, m.Name+" votes", func() error {
+			_, err := m1.try("member", "promote", m.Name)
+			return err
+		})
+	}
+	n.machines[3].ctl("put", secretKey, secretValue)
+	m1.Kill()
+	m2.Kill()
+	m3.start(join()...)
+	m3.says(peerRefusal, "add it to --join")
+	m3.Kill()
+	m3.start("--join=m1,m2,m3,m4,m5")
+	m3.serves()
+}
+
+// All listed machines have lost their data. Their new leader is in no list that they have.
+func TestListedMachinesJoinAnUnlistedSurvivor(t *testing.T) {
+	n, m1, m2, m3 := running(t)
+	m4 := n.machine("m4", subnet+"4")
+	m1.whenHealthy("member", "add", "new", "--learner", "--peer-urls", "http://10.0.0.4:2380")
+	m4.start(join()...)
+	m4.serves()
+	m4.ctl("put", secretKey, secretValue)
+	listed := []*machine{m1, m2, m3}
+	for _, m := range listed {
+		m.losesDisk()
+	}
+	m4.Stop()
+	m4.start(join("--force-new-cluster")...)
+	m4.serves()
+	for _, m := range listed {
+		m.start(join()...)
+	}
+	for _, m := range listed {
+		m.serves()
+		if got := m.ctl("get", secretKey); !revealsSecret(got) {
+			t.Errorf("%s has %q", m.Name, got)
+		}
+	}
+}
+
 // The connections of m3 come from another address than its name has, as behind a NAT.
 func TestTranslatedAddressNeedsTheToken(t *testing.T) {
 	n, m1, _, m3 := switchedOff(t)
