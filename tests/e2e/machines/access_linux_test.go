@@ -267,7 +267,7 @@ func (m *machine) pagesAreRefused(clients, peers string) {
 		{"Origin: null"},
 		{"Origin: http://news.example:2379", rebound},
 	} {
-		upgrade := append([]string{"Connection: Upgrade", "Upgrade: websocket"}, headers...)
+		upgrade := append([]string{"Connection: Upgrade", "Upgrade: websocket", "User-Agent: Mozilla/5.0"}, headers...)
 		for _, r := range routes(t) {
 			if code, _ := m.send(clients, route{http.MethodGet, r.path}, upgrade...); code != http.StatusForbidden {
 				t.Errorf("a websocket at %s with %q: %d", r.path, headers, code)
