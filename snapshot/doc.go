@@ -25,8 +25,9 @@
 // A restore keeps the keys with their history, the leases, users, roles and alarms. It starts a new Raft log, and
 // replaces the members; their IDs and that of the cluster follow from the peer URLs and the cluster token. Clients must
 // authenticate again. The revision is that of the snapshot, unless an option raises or lowers it. RestorePlan.changeAll
-// in restore_db.go changes the database. The first start then drops the policy's retention and its destination of
-// backups, unless the cluster takes the place of the original; see Detach in server/backups/restored.go.
+// in restore_db.go changes the database. The first start then drops the policy's destination of backups and, if the
+// copy has history, its retention, unless the cluster takes the place of the original; see Detach in
+// server/backups/restored.go.
 //
 // The file formats are those of etcd. This package can restore snapshots saved by etcdctl, and etcd and etcdutl can use
 // the snapshots and data directories that it creates.
