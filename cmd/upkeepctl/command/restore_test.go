@@ -110,3 +110,23 @@ func TestRestoreKeepsTheRetention(t *testing.T) {
 		mustSay(t, refusedAt(t, c, fmt.Sprint("get k --rev ", old)), "compacted")
 	})
 }
+
+// A cluster is ahead of the clock for hours after a restore of several members, and always if the clock is not set.
+func TestLoneRestorePassesTheBackupsOfAnEarlierOne(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		repository := t.TempDir()
+		c := cluster.Start(t, cluster.Members(1), cluster.Joined(), backupsTo(repository))
+		saved, m := c.Put("k", "v"), c.Leader()
+		runAt(t, c, "backup run")
+		m.Kill()
+		m.Wipe()
+		m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = repository })
+		m.Restart()
+		used := c.Put("k", "w")
+		runAt(t, c, "backup run")
+		line := fmt.Sprint("restore --from ", repository, " --to-revision ", saved)
+		if rev, _ := restoredRevision(t, "upkeepctl", line); rev < used+10_000 {
+			t.Errorf("the restore gives revision %d, although the backups reach %d", rev, used)
+		}
+	})
+}
