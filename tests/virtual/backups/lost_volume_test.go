@@ -104,3 +104,37 @@ func TestRestoredDatabaseFoundsOnlyOnceBesideBackups(t *testing.T) {
 		}
 	})
 }
+
+// The advised bump is the distance from the restored data. On top of the bump that the file already has, it would put
+// the cluster years ahead of the clock, and two later restores of one snapshot would get the same revision.
+func TestAdvisedBumpOfARestoredDatabaseStaysWithTheClock(t *testing.T) {
+	dir, file, restored := t.TempDir(), filepath.Join(t.TempDir(), "snapshot"), t.TempDir()
+	virtual.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2030, time.May, 1, 0, 0, 0, 0, time.UTC)))
+		c := cluster.Start(t, cluster.Members(1), cluster.Joined(),
+			cluster.Upkeep(func(u *config.Upkeep) { u.BackupTo = dir }))
+		m := c.Member(0)
+		takeFull(c)
+		m.Snapshot(file)
+		wipe(m)
+		m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = file })
+		m.Restart()
+		used := c.Put("k", "v")
+		takeFull(c)
+		time.Sleep(time.Minute)
+		_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
+			SnapshotPath: file, DataDir: restored,
+			BumpRevision: snapshot.DefaultBump, MarkCompacted: true, BumpAt: time.Now(),
+		})
+		check(t, err)
+		time.Sleep(time.Minute)
+		wipe(m)
+		m.Reconfigure(func(cfg *config.Config) {
+			cfg.FoundFrom, cfg.FoundFromBumpRevision = filepath.Join(restored, "member", "snap", "db"), uint64(used)
+		})
+		m.Restart()
+		if rev, now := m.Status().Header.Revision, snapshot.RevisionAt(time.Now()); rev <= used || rev > now {
+			t.Errorf("the cluster starts at revision %d, want one between %d and %d", rev, used, now)
+		}
+	})
+}
