@@ -65,6 +65,7 @@ func (n *network) machine(name string) *machine {
 type machine struct {
 	t      *testing.T
 	dir    string
+	space  *netns.Namespace
 	input  io.Writer
 	output *os.File
 	lines  *bufio.Reader
@@ -93,7 +94,7 @@ func startMachine(t *testing.T, space *netns.Namespace, dir string, scripts []st
 	must(t, err)
 	space.Inside(func() { err = cmd.Start() })
 	must(t, err)
-	m := &machine{t: t, dir: dir, input: input, output: output, lines: bufio.NewReader(output)}
+	m := &machine{t: t, space: space, dir: dir, input: input, output: output, lines: bufio.NewReader(output)}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 )
 
 // The warnings that a section must have if its procedure loses a key, cancels a watcher, or lets it miss a change.
@@ -26,8 +29,8 @@ const witnessPrefix = "witness/"
 
 // witness is a client that runs during the procedures of a page, as that of an application would.
 type witness struct {
-	network   *network
-	endpoints []string // of the watcher
+	network  *network
+	machines []string // of the watcher
 
 	keys         int      // number of keys that were written
 	safe, atRisk []string // the acknowledged keys, by whether the procedure must keep them
@@ -41,9 +44,9 @@ type witness struct {
 func (n *network) witness(machine string) *witness {
 	isReader := machine == ""
 	if n.witnesses[isReader] == nil {
-		w := &witness{network: n, endpoints: []string{endpoint("m1"), endpoint("m2"), endpoint("m3")}}
+		w := &witness{network: n, machines: []string{"m1", "m2", "m3"}}
 		if isReader {
-			w.endpoints = []string{endpoint("")}
+			w.machines = []string{""}
 		}
 		n.witnesses[isReader] = w
 	}
@@ -57,12 +60,21 @@ func endpoint(machine string) string {
 	return "10.0.0." + strings.TrimPrefix(machine, "m") + ":2379"
 }
 
-func (w *witness) connect(endpoints ...string) *clientv3.Client {
+// connect returns a client whose connections begin on the machines themselves, because a cluster without users serves
+// no others.
+func (w *witness) connect(machines ...string) *clientv3.Client {
+	var endpoints []string
+	spaces := map[string]*netns.Namespace{}
+	for _, name := range machines {
+		endpoints = append(endpoints, endpoint(name))
+		spaces[endpoint(name)] = w.network.machine(name).space
+	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) { return spaces[address].Dial(ctx, address) }
 	const pause = 200 * time.Millisecond // by default, it grows to minutes while a member is down
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: endpoints, Logger: zap.NewNop(),
 		DialOptions: []grpc.DialOption{
-			grpc.WithContextDialer(w.network.bridge.Dial),
+			grpc.WithContextDialer(dial),
 			grpc.WithConnectParams(grpc.ConnectParams{
 				Backoff: backoff.Config{BaseDelay: pause, MaxDelay: pause}, MinConnectTimeout: time.Minute,
 			}),
@@ -77,7 +89,7 @@ func (w *witness) connect(endpoints ...string) *clientv3.Client {
 func (w *witness) do(instruction, machine, section string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	client := w.connect(endpoint(machine))
+	client := w.connect(machine)
 	defer client.Close()
 	switch instruction {
 	case "write":
@@ -126,7 +138,7 @@ func (w *witness) watch(revision int64) {
 	if w.watcher != nil {
 		w.watcher.Close()
 	}
-	w.watcher, w.cancelled = w.connect(w.endpoints...), nil
+	w.watcher, w.cancelled = w.connect(w.machines...), nil
 	w.events = w.watcher.Watch(context.Background(), witnessPrefix, clientv3.WithPrefix(), clientv3.WithRev(revision))
 }
 
