@@ -63,6 +63,29 @@ func (s *Store) Histories(ctx context.Context, q HistoryQuery) (*Histories, erro
 	return h, nil
 }
 
+// Removable returns the number of changes that a compaction at rev would remove from a range of keys. It visits every
+// key in the range, at the pace of background work.
+func (s *Store) Removable(ctx context.Context, key, end []byte, rev int64) (changes int64, err error) {
+	job := s.cfg.Pace.Start(historiesSizes)
+	defer job.Close()
+	compacted := s.CompactRevision()
+	for span, looked := index.NewSpan(key, end), 0; !span.Done(); {
+		if err := s.beginRead(); err != nil {
+			return 0, err
+		}
+		more, visited := s.index.Removable(&span, compacted, rev)
+		s.gate.RUnlock()
+		changes += more
+		if looked += visited; looked >= job.Size() && !span.Done() {
+			looked = 0
+			if err := job.Rest(ctx); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return changes, nil
+}
+
 // finish drops the oldest changes until at most limit changes are left. If any changes have been dropped, here or by
 // keepSome, it sets CutBelow to the lowest remaining revision.
 func (h *Histories) finish(limit int) {

@@ -61,6 +61,27 @@ func (x *Index) Histories(dst []History, span *Span, from, to int64, maxKeys, li
 	return dst, visited
 }
 
+// Removable counts the changes that a compaction at revision main would remove from the next keys in the span. It omits
+// those that go at revision compacted already, because that compaction may still be running. Like Histories, it visits
+// a bounded number of keys, returns this number, and advances the span.
+func (x *Index) Removable(span *Span, compacted, main int64) (changes int64, visited int) {
+	x.visit(span, false, func(it item) bool {
+		visited++
+		changes += int64(max(0, it.entry.removable(main)-it.entry.removable(compacted)))
+		return true
+	})
+	return changes, visited
+}
+
+// removable returns the number of changes that a compaction at revision main removes.
+func (e *entry) removable(main int64) int {
+	_, _, gone, drops := e.compaction(main)
+	if gone {
+		return len(e.history()) + 1
+	}
+	return drops
+}
+
 // changes returns the newest changes in [from,to]. limit has the same meaning as in Histories.
 func (e *entry) changes(from, to int64, limit int) []Change {
 	older := e.history()

@@ -73,6 +73,74 @@ func (ProblemKind) EnumDescriptor() ([]byte, []int) {
 	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{0}
 }
 
+type RemedyStep_Action int32
+
+const (
+	// No call takes this step. An example is a restart with other flags.
+	RemedyStep_MANUAL RemedyStep_Action = 0
+	// Resume maintenance.
+	RemedyStep_RESUME RemedyStep_Action = 1
+	// Compact at revision.
+	RemedyStep_COMPACT RemedyStep_Action = 2
+	// Replace those parts of the policy that policy has.
+	RemedyStep_SET_POLICY RemedyStep_Action = 3
+	// Defragment each member with etcd's call.
+	RemedyStep_DEFRAGMENT RemedyStep_Action = 4
+	// Disarm the NOSPACE alarms.
+	RemedyStep_DISARM RemedyStep_Action = 5
+	// Request a run of the kind RECOVER.
+	RemedyStep_RECOVER RemedyStep_Action = 6
+)
+
+// Enum value maps for RemedyStep_Action.
+var (
+	RemedyStep_Action_name = map[int32]string{
+		0: "MANUAL",
+		1: "RESUME",
+		2: "COMPACT",
+		3: "SET_POLICY",
+		4: "DEFRAGMENT",
+		5: "DISARM",
+		6: "RECOVER",
+	}
+	RemedyStep_Action_value = map[string]int32{
+		"MANUAL":     0,
+		"RESUME":     1,
+		"COMPACT":    2,
+		"SET_POLICY": 3,
+		"DEFRAGMENT": 4,
+		"DISARM":     5,
+		"RECOVER":    6,
+	}
+)
+
+func (x RemedyStep_Action) Enum() *RemedyStep_Action {
+	p := new(RemedyStep_Action)
+	*p = x
+	return p
+}
+
+func (x RemedyStep_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RemedyStep_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_upkeeppb_upkeep_proto_enumTypes[1].Descriptor()
+}
+
+func (RemedyStep_Action) Type() protoreflect.EnumType {
+	return &file_proto_upkeeppb_upkeep_proto_enumTypes[1]
+}
+
+func (x RemedyStep_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RemedyStep_Action.Descriptor instead.
+func (RemedyStep_Action) EnumDescriptor() ([]byte, []int) {
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{2, 0}
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -131,6 +199,9 @@ type StatusResponse struct {
 	Alarms []*Alarm `protobuf:"bytes,13,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// How the cluster can accept writes again, with the command if one is needed; "" if no alarm is raised.
 	WayOut string `protobuf:"bytes,14,opt,name=way_out,json=wayOut,proto3" json:"way_out,omitempty"`
+	// The steps with which way_out ends a NOSPACE alarm, in their order. There are none if the cluster recovers by
+	// itself, or if an operator first has to remove an obstacle, delete keys or free space on a disk.
+	Remedy []*RemedyStep `protobuf:"bytes,30,rep,name=remedy,proto3" json:"remedy,omitempty"`
 	// The next steps, as returned by Plan.
 	Next []*PlanStep `protobuf:"bytes,15,rep,name=next,proto3" json:"next,omitempty"`
 	Log  *Log        `protobuf:"bytes,16,opt,name=log,proto3" json:"log,omitempty"`
@@ -272,6 +343,13 @@ func (x *StatusResponse) GetWayOut() string {
 	return ""
 }
 
+func (x *StatusResponse) GetRemedy() []*RemedyStep {
+	if x != nil {
+		return x.Remedy
+	}
+	return nil
+}
+
 func (x *StatusResponse) GetNext() []*PlanStep {
 	if x != nil {
 		return x.Next
@@ -307,6 +385,76 @@ func (x *StatusResponse) GetNotes() []string {
 	return nil
 }
 
+// RemedyStep is a step of the advice for a full database.
+type RemedyStep struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action RemedyStep_Action      `protobuf:"varint,1,opt,name=action,proto3,enum=upkeep.v1.RemedyStep_Action" json:"action,omitempty"`
+	// The words of way_out for this step. Except for MANUAL, they are a command in backquotes.
+	Text          string             `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	Revision      int64              `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Policy        *schedulepb.Policy `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemedyStep) Reset() {
+	*x = RemedyStep{}
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemedyStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemedyStep) ProtoMessage() {}
+
+func (x *RemedyStep) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemedyStep.ProtoReflect.Descriptor instead.
+func (*RemedyStep) Descriptor() ([]byte, []int) {
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RemedyStep) GetAction() RemedyStep_Action {
+	if x != nil {
+		return x.Action
+	}
+	return RemedyStep_MANUAL
+}
+
+func (x *RemedyStep) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *RemedyStep) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *RemedyStep) GetPolicy() *schedulepb.Policy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
 // Log describes whether the log is plain.
 type Log struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -322,7 +470,7 @@ type Log struct {
 
 func (x *Log) Reset() {
 	*x = Log{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[2]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +482,7 @@ func (x *Log) String() string {
 func (*Log) ProtoMessage() {}
 
 func (x *Log) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[2]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +495,7 @@ func (x *Log) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Log.ProtoReflect.Descriptor instead.
 func (*Log) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{2}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Log) GetPlain() bool {
@@ -385,7 +533,7 @@ type PlainLogReason struct {
 
 func (x *PlainLogReason) Reset() {
 	*x = PlainLogReason{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[3]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +545,7 @@ func (x *PlainLogReason) String() string {
 func (*PlainLogReason) ProtoMessage() {}
 
 func (x *PlainLogReason) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[3]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +558,7 @@ func (x *PlainLogReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainLogReason.ProtoReflect.Descriptor instead.
 func (*PlainLogReason) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{3}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PlainLogReason) GetSource() string {
@@ -450,7 +598,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[4]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +610,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[4]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +623,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{4}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Alarm) GetType() string {
@@ -513,7 +661,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[5]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +673,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[5]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +686,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{5}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PlanRequest) GetKind() schedulepb.Kind {
@@ -584,7 +732,7 @@ type PlanStep struct {
 
 func (x *PlanStep) Reset() {
 	*x = PlanStep{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[6]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +744,7 @@ func (x *PlanStep) String() string {
 func (*PlanStep) ProtoMessage() {}
 
 func (x *PlanStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[6]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +757,7 @@ func (x *PlanStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanStep.ProtoReflect.Descriptor instead.
 func (*PlanStep) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{6}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PlanStep) GetKind() schedulepb.Kind {
@@ -658,7 +806,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[7]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +818,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[7]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +831,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{7}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PlanResponse) GetSteps() []*PlanStep {
@@ -724,7 +872,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[8]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -736,7 +884,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[8]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -749,7 +897,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{8}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RunRequest) GetKind() schedulepb.Kind {
@@ -798,7 +946,7 @@ type RunResponse struct {
 
 func (x *RunResponse) Reset() {
 	*x = RunResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[9]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -810,7 +958,7 @@ func (x *RunResponse) String() string {
 func (*RunResponse) ProtoMessage() {}
 
 func (x *RunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[9]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -823,7 +971,7 @@ func (x *RunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunResponse.ProtoReflect.Descriptor instead.
 func (*RunResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{9}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RunResponse) GetRun() uint64 {
@@ -855,7 +1003,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[10]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +1015,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[10]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +1028,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{10}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FollowRequest) GetRun() uint64 {
@@ -917,7 +1065,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[11]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1077,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[11]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1090,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{11}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FollowResponse) GetEvent() *schedulepb.Event {
@@ -975,7 +1123,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[12]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1135,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[12]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1148,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{12}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PauseRequest) GetReason() string {
@@ -1018,7 +1166,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[13]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1178,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[13]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1191,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{13}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{14}
 }
 
 type ResumeRequest struct {
@@ -1055,7 +1203,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[14]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1215,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[14]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1228,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{14}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeRequest) GetReason() string {
@@ -1098,7 +1246,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[15]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1258,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[15]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1271,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{15}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{16}
 }
 
 type HistoryRequest struct {
@@ -1138,7 +1286,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[16]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1298,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[16]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1311,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{16}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HistoryRequest) GetLimit() int64 {
@@ -1196,7 +1344,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[17]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1208,7 +1356,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[17]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1221,7 +1369,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{17}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HistoryResponse) GetEvents() []*schedulepb.Event {
@@ -1239,7 +1387,7 @@ type GetPolicyRequest struct {
 
 func (x *GetPolicyRequest) Reset() {
 	*x = GetPolicyRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[18]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1399,7 @@ func (x *GetPolicyRequest) String() string {
 func (*GetPolicyRequest) ProtoMessage() {}
 
 func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[18]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1412,7 @@ func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{18}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{19}
 }
 
 type GetPolicyResponse struct {
@@ -1283,7 +1431,7 @@ type GetPolicyResponse struct {
 
 func (x *GetPolicyResponse) Reset() {
 	*x = GetPolicyResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[19]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1443,7 @@ func (x *GetPolicyResponse) String() string {
 func (*GetPolicyResponse) ProtoMessage() {}
 
 func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[19]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1456,7 @@ func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{19}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetPolicyResponse) GetPolicy() *schedulepb.Policy {
@@ -1356,7 +1504,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[20]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1516,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[20]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1529,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{20}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetPolicyRequest) GetPolicy() *schedulepb.Policy {
@@ -1408,7 +1556,7 @@ type SetPolicyResponse struct {
 
 func (x *SetPolicyResponse) Reset() {
 	*x = SetPolicyResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[21]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1568,7 @@ func (x *SetPolicyResponse) String() string {
 func (*SetPolicyResponse) ProtoMessage() {}
 
 func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[21]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1581,7 @@ func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{21}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetPolicyResponse) GetPolicy() *schedulepb.Policy {
@@ -1483,7 +1631,7 @@ type RuleTrial struct {
 
 func (x *RuleTrial) Reset() {
 	*x = RuleTrial{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[22]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1495,7 +1643,7 @@ func (x *RuleTrial) String() string {
 func (*RuleTrial) ProtoMessage() {}
 
 func (x *RuleTrial) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[22]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1508,7 +1656,7 @@ func (x *RuleTrial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleTrial.ProtoReflect.Descriptor instead.
 func (*RuleTrial) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{22}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RuleTrial) GetMember() uint64 {
@@ -1547,7 +1695,7 @@ type ProgressRequest struct {
 
 func (x *ProgressRequest) Reset() {
 	*x = ProgressRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[23]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1707,7 @@ func (x *ProgressRequest) String() string {
 func (*ProgressRequest) ProtoMessage() {}
 
 func (x *ProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[23]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1720,7 @@ func (x *ProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressRequest.ProtoReflect.Descriptor instead.
 func (*ProgressRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{23}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{24}
 }
 
 type ProgressResponse struct {
@@ -1590,7 +1738,7 @@ type ProgressResponse struct {
 
 func (x *ProgressResponse) Reset() {
 	*x = ProgressResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[24]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1750,7 @@ func (x *ProgressResponse) String() string {
 func (*ProgressResponse) ProtoMessage() {}
 
 func (x *ProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[24]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1763,7 @@ func (x *ProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressResponse.ProtoReflect.Descriptor instead.
 func (*ProgressResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{24}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ProgressResponse) GetKind() schedulepb.Kind {
@@ -1670,7 +1818,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[25]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1830,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[25]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1843,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{25}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RestoreRequest) GetConfirm() string {
@@ -1752,7 +1900,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[26]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1912,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[26]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1925,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{26}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RestoreResponse) GetRevision() int64 {
@@ -1857,7 +2005,7 @@ type RestoreProgress struct {
 
 func (x *RestoreProgress) Reset() {
 	*x = RestoreProgress{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[27]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +2017,7 @@ func (x *RestoreProgress) String() string {
 func (*RestoreProgress) ProtoMessage() {}
 
 func (x *RestoreProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[27]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2030,7 @@ func (x *RestoreProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreProgress.ProtoReflect.Descriptor instead.
 func (*RestoreProgress) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{27}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RestoreProgress) GetPhase() string {
@@ -1917,7 +2065,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[28]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2077,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[28]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2090,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{28}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelRunRequest) GetRun() uint64 {
@@ -1968,7 +2116,7 @@ type CancelRunResponse struct {
 
 func (x *CancelRunResponse) Reset() {
 	*x = CancelRunResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[29]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2128,7 @@ func (x *CancelRunResponse) String() string {
 func (*CancelRunResponse) ProtoMessage() {}
 
 func (x *CancelRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[29]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2141,7 @@ func (x *CancelRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunResponse.ProtoReflect.Descriptor instead.
 func (*CancelRunResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{29}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelRunResponse) GetRun() *schedulepb.Run {
@@ -2013,7 +2161,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[30]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2173,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[30]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2186,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{30}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListBackupsRequest) GetDestination() string {
@@ -2065,7 +2213,7 @@ type ListBackupsResponse struct {
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[31]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2225,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[31]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2238,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{31}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListBackupsResponse) GetDestination() string {
@@ -2143,7 +2291,7 @@ type VerifyBackupRequest struct {
 
 func (x *VerifyBackupRequest) Reset() {
 	*x = VerifyBackupRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[32]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2303,7 @@ func (x *VerifyBackupRequest) String() string {
 func (*VerifyBackupRequest) ProtoMessage() {}
 
 func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[32]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2316,7 @@ func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupRequest.ProtoReflect.Descriptor instead.
 func (*VerifyBackupRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{32}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *VerifyBackupRequest) GetDestination() string {
@@ -2209,7 +2357,7 @@ type VerifyBackupResponse struct {
 
 func (x *VerifyBackupResponse) Reset() {
 	*x = VerifyBackupResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[33]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2369,7 @@ func (x *VerifyBackupResponse) String() string {
 func (*VerifyBackupResponse) ProtoMessage() {}
 
 func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[33]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2382,7 @@ func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupResponse.ProtoReflect.Descriptor instead.
 func (*VerifyBackupResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{33}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *VerifyBackupResponse) GetBackups() []*Backup {
@@ -2282,7 +2430,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[34]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2294,7 +2442,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[34]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2307,7 +2455,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{34}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Backup) GetId() string {
@@ -2450,7 +2598,7 @@ type BackupVerification struct {
 
 func (x *BackupVerification) Reset() {
 	*x = BackupVerification{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[35]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2610,7 @@ func (x *BackupVerification) String() string {
 func (*BackupVerification) ProtoMessage() {}
 
 func (x *BackupVerification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[35]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2623,7 @@ func (x *BackupVerification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVerification.ProtoReflect.Descriptor instead.
 func (*BackupVerification) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{35}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BackupVerification) GetAt() int64 {
@@ -2515,7 +2663,7 @@ type SetPlainLogRequest struct {
 
 func (x *SetPlainLogRequest) Reset() {
 	*x = SetPlainLogRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[36]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2675,7 @@ func (x *SetPlainLogRequest) String() string {
 func (*SetPlainLogRequest) ProtoMessage() {}
 
 func (x *SetPlainLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[36]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2688,7 @@ func (x *SetPlainLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlainLogRequest.ProtoReflect.Descriptor instead.
 func (*SetPlainLogRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{36}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetPlainLogRequest) GetPlain() bool {
@@ -2565,7 +2713,7 @@ type SetPlainLogResponse struct {
 
 func (x *SetPlainLogResponse) Reset() {
 	*x = SetPlainLogResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[37]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2725,7 @@ func (x *SetPlainLogResponse) String() string {
 func (*SetPlainLogResponse) ProtoMessage() {}
 
 func (x *SetPlainLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[37]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2738,7 @@ func (x *SetPlainLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlainLogResponse.ProtoReflect.Descriptor instead.
 func (*SetPlainLogResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{37}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetPlainLogResponse) GetLog() *Log {
@@ -2632,7 +2780,7 @@ type MemberNotReady struct {
 
 func (x *MemberNotReady) Reset() {
 	*x = MemberNotReady{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[38]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2792,7 @@ func (x *MemberNotReady) String() string {
 func (*MemberNotReady) ProtoMessage() {}
 
 func (x *MemberNotReady) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[38]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2805,7 @@ func (x *MemberNotReady) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberNotReady.ProtoReflect.Descriptor instead.
 func (*MemberNotReady) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{38}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MemberNotReady) GetMember() uint64 {
@@ -2689,7 +2837,7 @@ type LimitsRequest struct {
 
 func (x *LimitsRequest) Reset() {
 	*x = LimitsRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[39]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2849,7 @@ func (x *LimitsRequest) String() string {
 func (*LimitsRequest) ProtoMessage() {}
 
 func (x *LimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[39]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2862,7 @@ func (x *LimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitsRequest.ProtoReflect.Descriptor instead.
 func (*LimitsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{39}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{40}
 }
 
 type LimitsResponse struct {
@@ -2730,7 +2878,7 @@ type LimitsResponse struct {
 
 func (x *LimitsResponse) Reset() {
 	*x = LimitsResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[40]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2890,7 @@ func (x *LimitsResponse) String() string {
 func (*LimitsResponse) ProtoMessage() {}
 
 func (x *LimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[40]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2903,7 @@ func (x *LimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitsResponse.ProtoReflect.Descriptor instead.
 func (*LimitsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{40}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LimitsResponse) GetLimits() []*schedulepb.LimitUse {
@@ -2788,7 +2936,7 @@ type SetLimitRequest struct {
 
 func (x *SetLimitRequest) Reset() {
 	*x = SetLimitRequest{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[41]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2948,7 @@ func (x *SetLimitRequest) String() string {
 func (*SetLimitRequest) ProtoMessage() {}
 
 func (x *SetLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[41]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2961,7 @@ func (x *SetLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitRequest.ProtoReflect.Descriptor instead.
 func (*SetLimitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{41}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetLimitRequest) GetLimit() *schedulepb.SetLimit {
@@ -2833,7 +2981,7 @@ type SetLimitResponse struct {
 
 func (x *SetLimitResponse) Reset() {
 	*x = SetLimitResponse{}
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[42]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2993,7 @@ func (x *SetLimitResponse) String() string {
 func (*SetLimitResponse) ProtoMessage() {}
 
 func (x *SetLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[42]
+	mi := &file_proto_upkeeppb_upkeep_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3006,7 @@ func (x *SetLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitResponse.ProtoReflect.Descriptor instead.
 func (*SetLimitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{42}
+	return file_proto_upkeeppb_upkeep_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetLimitResponse) GetLimit() *schedulepb.Limit {
@@ -2873,7 +3021,7 @@ var File_proto_upkeeppb_upkeep_proto protoreflect.FileDescriptor
 const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/upkeeppb/upkeep.proto\x12\tupkeep.v1\x1a\x1fproto/schedulepb/schedule.proto\"\x0f\n" +
-	"\rStatusRequest\"\xfc\x05\n" +
+	"\rStatusRequest\"\xab\x06\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -2890,12 +3038,32 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\amembers\x18\v \x03(\v2\x1a.upkeep.schedulepb.FiguresR\amembers\x12\x12\n" +
 	"\x04time\x18\f \x01(\x03R\x04time\x12(\n" +
 	"\x06alarms\x18\r \x03(\v2\x10.upkeep.v1.AlarmR\x06alarms\x12\x17\n" +
-	"\away_out\x18\x0e \x01(\tR\x06wayOut\x12'\n" +
+	"\away_out\x18\x0e \x01(\tR\x06wayOut\x12-\n" +
+	"\x06remedy\x18\x1e \x03(\v2\x15.upkeep.v1.RemedyStepR\x06remedy\x12'\n" +
 	"\x04next\x18\x0f \x03(\v2\x13.upkeep.v1.PlanStepR\x04next\x12 \n" +
 	"\x03log\x18\x10 \x01(\v2\x0e.upkeep.v1.LogR\x03log\x12\x1a\n" +
 	"\bproblems\x18\x11 \x03(\tR\bproblems\x12;\n" +
 	"\rproblem_kinds\x18\x1a \x03(\x0e2\x16.upkeep.v1.ProblemKindR\fproblemKinds\x12\x14\n" +
-	"\x05notes\x18\x19 \x03(\tR\x05notes\"f\n" +
+	"\x05notes\x18\x19 \x03(\tR\x05notes\"\x8d\x02\n" +
+	"\n" +
+	"RemedyStep\x124\n" +
+	"\x06action\x18\x01 \x01(\x0e2\x1c.upkeep.v1.RemedyStep.ActionR\x06action\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x03R\brevision\x121\n" +
+	"\x06policy\x18\x04 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\"f\n" +
+	"\x06Action\x12\n" +
+	"\n" +
+	"\x06MANUAL\x10\x00\x12\n" +
+	"\n" +
+	"\x06RESUME\x10\x01\x12\v\n" +
+	"\aCOMPACT\x10\x02\x12\x0e\n" +
+	"\n" +
+	"SET_POLICY\x10\x03\x12\x0e\n" +
+	"\n" +
+	"DEFRAGMENT\x10\x04\x12\n" +
+	"\n" +
+	"\x06DISARM\x10\x05\x12\v\n" +
+	"\aRECOVER\x10\x06\"f\n" +
 	"\x03Log\x12\x14\n" +
 	"\x05plain\x18\x01 \x01(\bR\x05plain\x123\n" +
 	"\areasons\x18\x02 \x03(\v2\x19.upkeep.v1.PlainLogReasonR\areasons\x12\x14\n" +
@@ -3116,155 +3284,160 @@ func file_proto_upkeeppb_upkeep_proto_rawDescGZIP() []byte {
 	return file_proto_upkeeppb_upkeep_proto_rawDescData
 }
 
-var file_proto_upkeeppb_upkeep_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_upkeeppb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_proto_upkeeppb_upkeep_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_proto_upkeeppb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_proto_upkeeppb_upkeep_proto_goTypes = []any{
 	(ProblemKind)(0),             // 0: upkeep.v1.ProblemKind
-	(*StatusRequest)(nil),        // 1: upkeep.v1.StatusRequest
-	(*StatusResponse)(nil),       // 2: upkeep.v1.StatusResponse
-	(*Log)(nil),                  // 3: upkeep.v1.Log
-	(*PlainLogReason)(nil),       // 4: upkeep.v1.PlainLogReason
-	(*Alarm)(nil),                // 5: upkeep.v1.Alarm
-	(*PlanRequest)(nil),          // 6: upkeep.v1.PlanRequest
-	(*PlanStep)(nil),             // 7: upkeep.v1.PlanStep
-	(*PlanResponse)(nil),         // 8: upkeep.v1.PlanResponse
-	(*RunRequest)(nil),           // 9: upkeep.v1.RunRequest
-	(*RunResponse)(nil),          // 10: upkeep.v1.RunResponse
-	(*FollowRequest)(nil),        // 11: upkeep.v1.FollowRequest
-	(*FollowResponse)(nil),       // 12: upkeep.v1.FollowResponse
-	(*PauseRequest)(nil),         // 13: upkeep.v1.PauseRequest
-	(*PauseResponse)(nil),        // 14: upkeep.v1.PauseResponse
-	(*ResumeRequest)(nil),        // 15: upkeep.v1.ResumeRequest
-	(*ResumeResponse)(nil),       // 16: upkeep.v1.ResumeResponse
-	(*HistoryRequest)(nil),       // 17: upkeep.v1.HistoryRequest
-	(*HistoryResponse)(nil),      // 18: upkeep.v1.HistoryResponse
-	(*GetPolicyRequest)(nil),     // 19: upkeep.v1.GetPolicyRequest
-	(*GetPolicyResponse)(nil),    // 20: upkeep.v1.GetPolicyResponse
-	(*SetPolicyRequest)(nil),     // 21: upkeep.v1.SetPolicyRequest
-	(*SetPolicyResponse)(nil),    // 22: upkeep.v1.SetPolicyResponse
-	(*RuleTrial)(nil),            // 23: upkeep.v1.RuleTrial
-	(*ProgressRequest)(nil),      // 24: upkeep.v1.ProgressRequest
-	(*ProgressResponse)(nil),     // 25: upkeep.v1.ProgressResponse
-	(*RestoreRequest)(nil),       // 26: upkeep.v1.RestoreRequest
-	(*RestoreResponse)(nil),      // 27: upkeep.v1.RestoreResponse
-	(*RestoreProgress)(nil),      // 28: upkeep.v1.RestoreProgress
-	(*CancelRunRequest)(nil),     // 29: upkeep.v1.CancelRunRequest
-	(*CancelRunResponse)(nil),    // 30: upkeep.v1.CancelRunResponse
-	(*ListBackupsRequest)(nil),   // 31: upkeep.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),  // 32: upkeep.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),  // 33: upkeep.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil), // 34: upkeep.v1.VerifyBackupResponse
-	(*Backup)(nil),               // 35: upkeep.v1.Backup
-	(*BackupVerification)(nil),   // 36: upkeep.v1.BackupVerification
-	(*SetPlainLogRequest)(nil),   // 37: upkeep.v1.SetPlainLogRequest
-	(*SetPlainLogResponse)(nil),  // 38: upkeep.v1.SetPlainLogResponse
-	(*MemberNotReady)(nil),       // 39: upkeep.v1.MemberNotReady
-	(*LimitsRequest)(nil),        // 40: upkeep.v1.LimitsRequest
-	(*LimitsResponse)(nil),       // 41: upkeep.v1.LimitsResponse
-	(*SetLimitRequest)(nil),      // 42: upkeep.v1.SetLimitRequest
-	(*SetLimitResponse)(nil),     // 43: upkeep.v1.SetLimitResponse
-	nil,                          // 44: upkeep.v1.ListBackupsResponse.BranchesEntry
-	(*schedulepb.Task)(nil),      // 45: upkeep.schedulepb.Task
-	(*schedulepb.Pause)(nil),     // 46: upkeep.schedulepb.Pause
-	(*schedulepb.Policy)(nil),    // 47: upkeep.schedulepb.Policy
-	(*schedulepb.Waiting)(nil),   // 48: upkeep.schedulepb.Waiting
-	(*schedulepb.Run)(nil),       // 49: upkeep.schedulepb.Run
-	(*schedulepb.Outcome)(nil),   // 50: upkeep.schedulepb.Outcome
-	(*schedulepb.Figures)(nil),   // 51: upkeep.schedulepb.Figures
-	(schedulepb.Kind)(0),         // 52: upkeep.schedulepb.Kind
-	(*schedulepb.Parameter)(nil), // 53: upkeep.schedulepb.Parameter
-	(*schedulepb.Event)(nil),     // 54: upkeep.schedulepb.Event
-	(*schedulepb.Job)(nil),       // 55: upkeep.schedulepb.Job
-	(*schedulepb.LimitUse)(nil),  // 56: upkeep.schedulepb.LimitUse
-	(*schedulepb.SetLimit)(nil),  // 57: upkeep.schedulepb.SetLimit
-	(*schedulepb.Limit)(nil),     // 58: upkeep.schedulepb.Limit
+	(RemedyStep_Action)(0),       // 1: upkeep.v1.RemedyStep.Action
+	(*StatusRequest)(nil),        // 2: upkeep.v1.StatusRequest
+	(*StatusResponse)(nil),       // 3: upkeep.v1.StatusResponse
+	(*RemedyStep)(nil),           // 4: upkeep.v1.RemedyStep
+	(*Log)(nil),                  // 5: upkeep.v1.Log
+	(*PlainLogReason)(nil),       // 6: upkeep.v1.PlainLogReason
+	(*Alarm)(nil),                // 7: upkeep.v1.Alarm
+	(*PlanRequest)(nil),          // 8: upkeep.v1.PlanRequest
+	(*PlanStep)(nil),             // 9: upkeep.v1.PlanStep
+	(*PlanResponse)(nil),         // 10: upkeep.v1.PlanResponse
+	(*RunRequest)(nil),           // 11: upkeep.v1.RunRequest
+	(*RunResponse)(nil),          // 12: upkeep.v1.RunResponse
+	(*FollowRequest)(nil),        // 13: upkeep.v1.FollowRequest
+	(*FollowResponse)(nil),       // 14: upkeep.v1.FollowResponse
+	(*PauseRequest)(nil),         // 15: upkeep.v1.PauseRequest
+	(*PauseResponse)(nil),        // 16: upkeep.v1.PauseResponse
+	(*ResumeRequest)(nil),        // 17: upkeep.v1.ResumeRequest
+	(*ResumeResponse)(nil),       // 18: upkeep.v1.ResumeResponse
+	(*HistoryRequest)(nil),       // 19: upkeep.v1.HistoryRequest
+	(*HistoryResponse)(nil),      // 20: upkeep.v1.HistoryResponse
+	(*GetPolicyRequest)(nil),     // 21: upkeep.v1.GetPolicyRequest
+	(*GetPolicyResponse)(nil),    // 22: upkeep.v1.GetPolicyResponse
+	(*SetPolicyRequest)(nil),     // 23: upkeep.v1.SetPolicyRequest
+	(*SetPolicyResponse)(nil),    // 24: upkeep.v1.SetPolicyResponse
+	(*RuleTrial)(nil),            // 25: upkeep.v1.RuleTrial
+	(*ProgressRequest)(nil),      // 26: upkeep.v1.ProgressRequest
+	(*ProgressResponse)(nil),     // 27: upkeep.v1.ProgressResponse
+	(*RestoreRequest)(nil),       // 28: upkeep.v1.RestoreRequest
+	(*RestoreResponse)(nil),      // 29: upkeep.v1.RestoreResponse
+	(*RestoreProgress)(nil),      // 30: upkeep.v1.RestoreProgress
+	(*CancelRunRequest)(nil),     // 31: upkeep.v1.CancelRunRequest
+	(*CancelRunResponse)(nil),    // 32: upkeep.v1.CancelRunResponse
+	(*ListBackupsRequest)(nil),   // 33: upkeep.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),  // 34: upkeep.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),  // 35: upkeep.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil), // 36: upkeep.v1.VerifyBackupResponse
+	(*Backup)(nil),               // 37: upkeep.v1.Backup
+	(*BackupVerification)(nil),   // 38: upkeep.v1.BackupVerification
+	(*SetPlainLogRequest)(nil),   // 39: upkeep.v1.SetPlainLogRequest
+	(*SetPlainLogResponse)(nil),  // 40: upkeep.v1.SetPlainLogResponse
+	(*MemberNotReady)(nil),       // 41: upkeep.v1.MemberNotReady
+	(*LimitsRequest)(nil),        // 42: upkeep.v1.LimitsRequest
+	(*LimitsResponse)(nil),       // 43: upkeep.v1.LimitsResponse
+	(*SetLimitRequest)(nil),      // 44: upkeep.v1.SetLimitRequest
+	(*SetLimitResponse)(nil),     // 45: upkeep.v1.SetLimitResponse
+	nil,                          // 46: upkeep.v1.ListBackupsResponse.BranchesEntry
+	(*schedulepb.Task)(nil),      // 47: upkeep.schedulepb.Task
+	(*schedulepb.Pause)(nil),     // 48: upkeep.schedulepb.Pause
+	(*schedulepb.Policy)(nil),    // 49: upkeep.schedulepb.Policy
+	(*schedulepb.Waiting)(nil),   // 50: upkeep.schedulepb.Waiting
+	(*schedulepb.Run)(nil),       // 51: upkeep.schedulepb.Run
+	(*schedulepb.Outcome)(nil),   // 52: upkeep.schedulepb.Outcome
+	(*schedulepb.Figures)(nil),   // 53: upkeep.schedulepb.Figures
+	(schedulepb.Kind)(0),         // 54: upkeep.schedulepb.Kind
+	(*schedulepb.Parameter)(nil), // 55: upkeep.schedulepb.Parameter
+	(*schedulepb.Event)(nil),     // 56: upkeep.schedulepb.Event
+	(*schedulepb.Job)(nil),       // 57: upkeep.schedulepb.Job
+	(*schedulepb.LimitUse)(nil),  // 58: upkeep.schedulepb.LimitUse
+	(*schedulepb.SetLimit)(nil),  // 59: upkeep.schedulepb.SetLimit
+	(*schedulepb.Limit)(nil),     // 60: upkeep.schedulepb.Limit
 }
 var file_proto_upkeeppb_upkeep_proto_depIdxs = []int32{
-	45, // 0: upkeep.v1.StatusResponse.open:type_name -> upkeep.schedulepb.Task
-	46, // 1: upkeep.v1.StatusResponse.paused:type_name -> upkeep.schedulepb.Pause
-	47, // 2: upkeep.v1.StatusResponse.policy:type_name -> upkeep.schedulepb.Policy
-	48, // 3: upkeep.v1.StatusResponse.waiting:type_name -> upkeep.schedulepb.Waiting
-	49, // 4: upkeep.v1.StatusResponse.runs:type_name -> upkeep.schedulepb.Run
-	50, // 5: upkeep.v1.StatusResponse.outcomes:type_name -> upkeep.schedulepb.Outcome
-	51, // 6: upkeep.v1.StatusResponse.members:type_name -> upkeep.schedulepb.Figures
-	5,  // 7: upkeep.v1.StatusResponse.alarms:type_name -> upkeep.v1.Alarm
-	7,  // 8: upkeep.v1.StatusResponse.next:type_name -> upkeep.v1.PlanStep
-	3,  // 9: upkeep.v1.StatusResponse.log:type_name -> upkeep.v1.Log
-	0,  // 10: upkeep.v1.StatusResponse.problem_kinds:type_name -> upkeep.v1.ProblemKind
-	4,  // 11: upkeep.v1.Log.reasons:type_name -> upkeep.v1.PlainLogReason
-	52, // 12: upkeep.v1.PlanRequest.kind:type_name -> upkeep.schedulepb.Kind
-	53, // 13: upkeep.v1.PlanRequest.parameters:type_name -> upkeep.schedulepb.Parameter
-	47, // 14: upkeep.v1.PlanRequest.policy:type_name -> upkeep.schedulepb.Policy
-	52, // 15: upkeep.v1.PlanStep.kind:type_name -> upkeep.schedulepb.Kind
-	7,  // 16: upkeep.v1.PlanResponse.steps:type_name -> upkeep.v1.PlanStep
-	51, // 17: upkeep.v1.PlanResponse.members:type_name -> upkeep.schedulepb.Figures
-	52, // 18: upkeep.v1.RunRequest.kind:type_name -> upkeep.schedulepb.Kind
-	53, // 19: upkeep.v1.RunRequest.parameters:type_name -> upkeep.schedulepb.Parameter
-	54, // 20: upkeep.v1.FollowResponse.event:type_name -> upkeep.schedulepb.Event
-	45, // 21: upkeep.v1.FollowResponse.open:type_name -> upkeep.schedulepb.Task
-	49, // 22: upkeep.v1.FollowResponse.run:type_name -> upkeep.schedulepb.Run
-	52, // 23: upkeep.v1.HistoryRequest.kind:type_name -> upkeep.schedulepb.Kind
-	54, // 24: upkeep.v1.HistoryResponse.events:type_name -> upkeep.schedulepb.Event
-	47, // 25: upkeep.v1.GetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
-	47, // 26: upkeep.v1.GetPolicyResponse.flags:type_name -> upkeep.schedulepb.Policy
-	47, // 27: upkeep.v1.GetPolicyResponse.set:type_name -> upkeep.schedulepb.Policy
-	47, // 28: upkeep.v1.SetPolicyRequest.policy:type_name -> upkeep.schedulepb.Policy
-	47, // 29: upkeep.v1.SetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
-	23, // 30: upkeep.v1.SetPolicyResponse.trials:type_name -> upkeep.v1.RuleTrial
-	47, // 31: upkeep.v1.SetPolicyResponse.before:type_name -> upkeep.schedulepb.Policy
-	52, // 32: upkeep.v1.ProgressResponse.kind:type_name -> upkeep.schedulepb.Kind
-	55, // 33: upkeep.v1.ProgressResponse.jobs:type_name -> upkeep.schedulepb.Job
-	28, // 34: upkeep.v1.RestoreResponse.progress:type_name -> upkeep.v1.RestoreProgress
-	49, // 35: upkeep.v1.CancelRunResponse.run:type_name -> upkeep.schedulepb.Run
-	35, // 36: upkeep.v1.ListBackupsResponse.backups:type_name -> upkeep.v1.Backup
-	44, // 37: upkeep.v1.ListBackupsResponse.branches:type_name -> upkeep.v1.ListBackupsResponse.BranchesEntry
-	35, // 38: upkeep.v1.VerifyBackupResponse.backups:type_name -> upkeep.v1.Backup
-	36, // 39: upkeep.v1.Backup.verification:type_name -> upkeep.v1.BackupVerification
-	3,  // 40: upkeep.v1.SetPlainLogResponse.log:type_name -> upkeep.v1.Log
-	39, // 41: upkeep.v1.SetPlainLogResponse.not_ready:type_name -> upkeep.v1.MemberNotReady
-	56, // 42: upkeep.v1.LimitsResponse.limits:type_name -> upkeep.schedulepb.LimitUse
-	39, // 43: upkeep.v1.LimitsResponse.missing:type_name -> upkeep.v1.MemberNotReady
-	57, // 44: upkeep.v1.SetLimitRequest.limit:type_name -> upkeep.schedulepb.SetLimit
-	58, // 45: upkeep.v1.SetLimitResponse.limit:type_name -> upkeep.schedulepb.Limit
-	1,  // 46: upkeep.v1.Upkeep.Status:input_type -> upkeep.v1.StatusRequest
-	6,  // 47: upkeep.v1.Upkeep.Plan:input_type -> upkeep.v1.PlanRequest
-	9,  // 48: upkeep.v1.Upkeep.Run:input_type -> upkeep.v1.RunRequest
-	11, // 49: upkeep.v1.Upkeep.Follow:input_type -> upkeep.v1.FollowRequest
-	13, // 50: upkeep.v1.Upkeep.Pause:input_type -> upkeep.v1.PauseRequest
-	15, // 51: upkeep.v1.Upkeep.Resume:input_type -> upkeep.v1.ResumeRequest
-	17, // 52: upkeep.v1.Upkeep.History:input_type -> upkeep.v1.HistoryRequest
-	19, // 53: upkeep.v1.Upkeep.GetPolicy:input_type -> upkeep.v1.GetPolicyRequest
-	21, // 54: upkeep.v1.Upkeep.SetPolicy:input_type -> upkeep.v1.SetPolicyRequest
-	24, // 55: upkeep.v1.Upkeep.Progress:input_type -> upkeep.v1.ProgressRequest
-	29, // 56: upkeep.v1.Upkeep.CancelRun:input_type -> upkeep.v1.CancelRunRequest
-	31, // 57: upkeep.v1.Upkeep.ListBackups:input_type -> upkeep.v1.ListBackupsRequest
-	33, // 58: upkeep.v1.Upkeep.VerifyBackup:input_type -> upkeep.v1.VerifyBackupRequest
-	26, // 59: upkeep.v1.Upkeep.Restore:input_type -> upkeep.v1.RestoreRequest
-	37, // 60: upkeep.v1.Upkeep.SetPlainLog:input_type -> upkeep.v1.SetPlainLogRequest
-	40, // 61: upkeep.v1.Upkeep.Limits:input_type -> upkeep.v1.LimitsRequest
-	42, // 62: upkeep.v1.Upkeep.SetLimit:input_type -> upkeep.v1.SetLimitRequest
-	2,  // 63: upkeep.v1.Upkeep.Status:output_type -> upkeep.v1.StatusResponse
-	8,  // 64: upkeep.v1.Upkeep.Plan:output_type -> upkeep.v1.PlanResponse
-	10, // 65: upkeep.v1.Upkeep.Run:output_type -> upkeep.v1.RunResponse
-	12, // 66: upkeep.v1.Upkeep.Follow:output_type -> upkeep.v1.FollowResponse
-	14, // 67: upkeep.v1.Upkeep.Pause:output_type -> upkeep.v1.PauseResponse
-	16, // 68: upkeep.v1.Upkeep.Resume:output_type -> upkeep.v1.ResumeResponse
-	18, // 69: upkeep.v1.Upkeep.History:output_type -> upkeep.v1.HistoryResponse
-	20, // 70: upkeep.v1.Upkeep.GetPolicy:output_type -> upkeep.v1.GetPolicyResponse
-	22, // 71: upkeep.v1.Upkeep.SetPolicy:output_type -> upkeep.v1.SetPolicyResponse
-	25, // 72: upkeep.v1.Upkeep.Progress:output_type -> upkeep.v1.ProgressResponse
-	30, // 73: upkeep.v1.Upkeep.CancelRun:output_type -> upkeep.v1.CancelRunResponse
-	32, // 74: upkeep.v1.Upkeep.ListBackups:output_type -> upkeep.v1.ListBackupsResponse
-	34, // 75: upkeep.v1.Upkeep.VerifyBackup:output_type -> upkeep.v1.VerifyBackupResponse
-	27, // 76: upkeep.v1.Upkeep.Restore:output_type -> upkeep.v1.RestoreResponse
-	38, // 77: upkeep.v1.Upkeep.SetPlainLog:output_type -> upkeep.v1.SetPlainLogResponse
-	41, // 78: upkeep.v1.Upkeep.Limits:output_type -> upkeep.v1.LimitsResponse
-	43, // 79: upkeep.v1.Upkeep.SetLimit:output_type -> upkeep.v1.SetLimitResponse
-	63, // [63:80] is the sub-list for method output_type
-	46, // [46:63] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	47, // 0: upkeep.v1.StatusResponse.open:type_name -> upkeep.schedulepb.Task
+	48, // 1: upkeep.v1.StatusResponse.paused:type_name -> upkeep.schedulepb.Pause
+	49, // 2: upkeep.v1.StatusResponse.policy:type_name -> upkeep.schedulepb.Policy
+	50, // 3: upkeep.v1.StatusResponse.waiting:type_name -> upkeep.schedulepb.Waiting
+	51, // 4: upkeep.v1.StatusResponse.runs:type_name -> upkeep.schedulepb.Run
+	52, // 5: upkeep.v1.StatusResponse.outcomes:type_name -> upkeep.schedulepb.Outcome
+	53, // 6: upkeep.v1.StatusResponse.members:type_name -> upkeep.schedulepb.Figures
+	7,  // 7: upkeep.v1.StatusResponse.alarms:type_name -> upkeep.v1.Alarm
+	4,  // 8: upkeep.v1.StatusResponse.remedy:type_name -> upkeep.v1.RemedyStep
+	9,  // 9: upkeep.v1.StatusResponse.next:type_name -> upkeep.v1.PlanStep
+	5,  // 10: upkeep.v1.StatusResponse.log:type_name -> upkeep.v1.Log
+	0,  // 11: upkeep.v1.StatusResponse.problem_kinds:type_name -> upkeep.v1.ProblemKind
+	1,  // 12: upkeep.v1.RemedyStep.action:type_name -> upkeep.v1.RemedyStep.Action
+	49, // 13: upkeep.v1.RemedyStep.policy:type_name -> upkeep.schedulepb.Policy
+	6,  // 14: upkeep.v1.Log.reasons:type_name -> upkeep.v1.PlainLogReason
+	54, // 15: upkeep.v1.PlanRequest.kind:type_name -> upkeep.schedulepb.Kind
+	55, // 16: upkeep.v1.PlanRequest.parameters:type_name -> upkeep.schedulepb.Parameter
+	49, // 17: upkeep.v1.PlanRequest.policy:type_name -> upkeep.schedulepb.Policy
+	54, // 18: upkeep.v1.PlanStep.kind:type_name -> upkeep.schedulepb.Kind
+	9,  // 19: upkeep.v1.PlanResponse.steps:type_name -> upkeep.v1.PlanStep
+	53, // 20: upkeep.v1.PlanResponse.members:type_name -> upkeep.schedulepb.Figures
+	54, // 21: upkeep.v1.RunRequest.kind:type_name -> upkeep.schedulepb.Kind
+	55, // 22: upkeep.v1.RunRequest.parameters:type_name -> upkeep.schedulepb.Parameter
+	56, // 23: upkeep.v1.FollowResponse.event:type_name -> upkeep.schedulepb.Event
+	47, // 24: upkeep.v1.FollowResponse.open:type_name -> upkeep.schedulepb.Task
+	51, // 25: upkeep.v1.FollowResponse.run:type_name -> upkeep.schedulepb.Run
+	54, // 26: upkeep.v1.HistoryRequest.kind:type_name -> upkeep.schedulepb.Kind
+	56, // 27: upkeep.v1.HistoryResponse.events:type_name -> upkeep.schedulepb.Event
+	49, // 28: upkeep.v1.GetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
+	49, // 29: upkeep.v1.GetPolicyResponse.flags:type_name -> upkeep.schedulepb.Policy
+	49, // 30: upkeep.v1.GetPolicyResponse.set:type_name -> upkeep.schedulepb.Policy
+	49, // 31: upkeep.v1.SetPolicyRequest.policy:type_name -> upkeep.schedulepb.Policy
+	49, // 32: upkeep.v1.SetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
+	25, // 33: upkeep.v1.SetPolicyResponse.trials:type_name -> upkeep.v1.RuleTrial
+	49, // 34: upkeep.v1.SetPolicyResponse.before:type_name -> upkeep.schedulepb.Policy
+	54, // 35: upkeep.v1.ProgressResponse.kind:type_name -> upkeep.schedulepb.Kind
+	57, // 36: upkeep.v1.ProgressResponse.jobs:type_name -> upkeep.schedulepb.Job
+	30, // 37: upkeep.v1.RestoreResponse.progress:type_name -> upkeep.v1.RestoreProgress
+	51, // 38: upkeep.v1.CancelRunResponse.run:type_name -> upkeep.schedulepb.Run
+	37, // 39: upkeep.v1.ListBackupsResponse.backups:type_name -> upkeep.v1.Backup
+	46, // 40: upkeep.v1.ListBackupsResponse.branches:type_name -> upkeep.v1.ListBackupsResponse.BranchesEntry
+	37, // 41: upkeep.v1.VerifyBackupResponse.backups:type_name -> upkeep.v1.Backup
+	38, // 42: upkeep.v1.Backup.verification:type_name -> upkeep.v1.BackupVerification
+	5,  // 43: upkeep.v1.SetPlainLogResponse.log:type_name -> upkeep.v1.Log
+	41, // 44: upkeep.v1.SetPlainLogResponse.not_ready:type_name -> upkeep.v1.MemberNotReady
+	58, // 45: upkeep.v1.LimitsResponse.limits:type_name -> upkeep.schedulepb.LimitUse
+	41, // 46: upkeep.v1.LimitsResponse.missing:type_name -> upkeep.v1.MemberNotReady
+	59, // 47: upkeep.v1.SetLimitRequest.limit:type_name -> upkeep.schedulepb.SetLimit
+	60, // 48: upkeep.v1.SetLimitResponse.limit:type_name -> upkeep.schedulepb.Limit
+	2,  // 49: upkeep.v1.Upkeep.Status:input_type -> upkeep.v1.StatusRequest
+	8,  // 50: upkeep.v1.Upkeep.Plan:input_type -> upkeep.v1.PlanRequest
+	11, // 51: upkeep.v1.Upkeep.Run:input_type -> upkeep.v1.RunRequest
+	13, // 52: upkeep.v1.Upkeep.Follow:input_type -> upkeep.v1.FollowRequest
+	15, // 53: upkeep.v1.Upkeep.Pause:input_type -> upkeep.v1.PauseRequest
+	17, // 54: upkeep.v1.Upkeep.Resume:input_type -> upkeep.v1.ResumeRequest
+	19, // 55: upkeep.v1.Upkeep.History:input_type -> upkeep.v1.HistoryRequest
+	21, // 56: upkeep.v1.Upkeep.GetPolicy:input_type -> upkeep.v1.GetPolicyRequest
+	23, // 57: upkeep.v1.Upkeep.SetPolicy:input_type -> upkeep.v1.SetPolicyRequest
+	26, // 58: upkeep.v1.Upkeep.Progress:input_type -> upkeep.v1.ProgressRequest
+	31, // 59: upkeep.v1.Upkeep.CancelRun:input_type -> upkeep.v1.CancelRunRequest
+	33, // 60: upkeep.v1.Upkeep.ListBackups:input_type -> upkeep.v1.ListBackupsRequest
+	35, // 61: upkeep.v1.Upkeep.VerifyBackup:input_type -> upkeep.v1.VerifyBackupRequest
+	28, // 62: upkeep.v1.Upkeep.Restore:input_type -> upkeep.v1.RestoreRequest
+	39, // 63: upkeep.v1.Upkeep.SetPlainLog:input_type -> upkeep.v1.SetPlainLogRequest
+	42, // 64: upkeep.v1.Upkeep.Limits:input_type -> upkeep.v1.LimitsRequest
+	44, // 65: upkeep.v1.Upkeep.SetLimit:input_type -> upkeep.v1.SetLimitRequest
+	3,  // 66: upkeep.v1.Upkeep.Status:output_type -> upkeep.v1.StatusResponse
+	10, // 67: upkeep.v1.Upkeep.Plan:output_type -> upkeep.v1.PlanResponse
+	12, // 68: upkeep.v1.Upkeep.Run:output_type -> upkeep.v1.RunResponse
+	14, // 69: upkeep.v1.Upkeep.Follow:output_type -> upkeep.v1.FollowResponse
+	16, // 70: upkeep.v1.Upkeep.Pause:output_type -> upkeep.v1.PauseResponse
+	18, // 71: upkeep.v1.Upkeep.Resume:output_type -> upkeep.v1.ResumeResponse
+	20, // 72: upkeep.v1.Upkeep.History:output_type -> upkeep.v1.HistoryResponse
+	22, // 73: upkeep.v1.Upkeep.GetPolicy:output_type -> upkeep.v1.GetPolicyResponse
+	24, // 74: upkeep.v1.Upkeep.SetPolicy:output_type -> upkeep.v1.SetPolicyResponse
+	27, // 75: upkeep.v1.Upkeep.Progress:output_type -> upkeep.v1.ProgressResponse
+	32, // 76: upkeep.v1.Upkeep.CancelRun:output_type -> upkeep.v1.CancelRunResponse
+	34, // 77: upkeep.v1.Upkeep.ListBackups:output_type -> upkeep.v1.ListBackupsResponse
+	36, // 78: upkeep.v1.Upkeep.VerifyBackup:output_type -> upkeep.v1.VerifyBackupResponse
+	29, // 79: upkeep.v1.Upkeep.Restore:output_type -> upkeep.v1.RestoreResponse
+	40, // 80: upkeep.v1.Upkeep.SetPlainLog:output_type -> upkeep.v1.SetPlainLogResponse
+	43, // 81: upkeep.v1.Upkeep.Limits:output_type -> upkeep.v1.LimitsResponse
+	45, // 82: upkeep.v1.Upkeep.SetLimit:output_type -> upkeep.v1.SetLimitResponse
+	66, // [66:83] is the sub-list for method output_type
+	49, // [49:66] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_proto_upkeeppb_upkeep_proto_init() }
@@ -3277,8 +3450,8 @@ func file_proto_upkeeppb_upkeep_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_upkeeppb_upkeep_proto_rawDesc), len(file_proto_upkeeppb_upkeep_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   44,
+			NumEnums:      2,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

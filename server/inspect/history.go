@@ -12,7 +12,21 @@ import (
 
 // History returns the changes of the keys in a range.
 func (m Member) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
-	return keys{m.Store, m.self}.historyOf(ctx, r)
+	if r.CompactRevision < 0 {
+		return nil, status.Errorf(codes.InvalidArgument, "compact_revision is %d, but must not be negative",
+			r.CompactRevision)
+	}
+	resp, err := keys{m.Store, m.self}.historyOf(ctx, r)
+	if err != nil || r.CompactRevision == 0 {
+		return resp, err
+	}
+	key, end := orAll(r.Key, r.RangeEnd)
+	removed, err := m.Store.Removable(ctx, key, end, r.CompactRevision)
+	if err != nil {
+		return nil, err
+	}
+	resp.RemovedChanges = &removed
+	return resp, nil
 }
 
 const (

@@ -88,6 +88,46 @@ func TestSmallChanges(t *testing.T) {
 	})
 }
 
+// TestRemovedChanges: the number that History predicts for a compaction is the number of changes that then go.
+func TestRemovedChanges(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		m := c.Member(0)
+		for i := range 40 {
+			key := fmt.Sprint("k", i%7)
+			c.Put(key, "v")
+			if i%3 == 0 || i > 36 {
+				if _, err := m.Client().Delete(t.Context(), key); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		ask := func(r *inspectpb.HistoryRequest) (listed, removed int64) {
+			t.Helper()
+			resp, err := insides(m).History(t.Context(), r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, key := range resp.Keys {
+				listed += int64(len(key.Changes))
+			}
+			return listed, resp.GetRemovedChanges()
+		}
+		for _, rev := range []int64{2, 3, 4, 20, 21, 22, m.Server().Revision() - 1, m.Server().Revision()} {
+			all, _ := ask(&inspectpb.HistoryRequest{})
+			_, ofAll := ask(&inspectpb.HistoryRequest{CompactRevision: rev, KeyLimit: 1, ChangeLimit: 1})
+			one, ofOne := ask(&inspectpb.HistoryRequest{CompactRevision: rev, Key: []byte("k3")})
+			c.Compact(rev)
+			allLeft, _ := ask(&inspectpb.HistoryRequest{})
+			oneLeft, _ := ask(&inspectpb.HistoryRequest{Key: []byte("k3")})
+			if ofAll != all-allLeft || ofOne != one-oneLeft {
+				t.Errorf("at revision %d, %d changes went, and %d of k3, but the prediction was %d and %d",
+					rev, all-allLeft, one-oneLeft, ofAll, ofOne)
+			}
+		}
+	})
+}
+
 // TestWriters: every member reports the clients of all members.
 func TestWriters(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
@@ -180,9 +220,10 @@ func TestBadInput(t *testing.T) {
 		_, behind := service.Log(t.Context(), &inspectpb.LogRequest{FirstIndex: 1 << 60})
 		_, watchers := service.Watchers(t.Context(), &inspectpb.WatchersRequest{Limit: -1})
 		_, keys := service.Leases(t.Context(), &inspectpb.LeasesRequest{KeyLimit: 1 << 40})
+		_, compaction := service.History(t.Context(), &inspectpb.HistoryRequest{CompactRevision: -1})
 		for err, code := range map[error]codes.Code{
 			below: codes.InvalidArgument, above: codes.InvalidArgument, behind: codes.OutOfRange, watchers: codes.InvalidArgument,
-			keys: codes.InvalidArgument,
+			keys: codes.InvalidArgument, compaction: codes.InvalidArgument,
 		} {
 			if status.Code(err) != code {
 				t.Errorf("%v, want code %v", err, code)
