@@ -2,6 +2,9 @@ package browser
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
 	"fmt"
 	"os"
 	"os/exec"
@@ -25,15 +28,26 @@ func find(t testing.TB) string {
 	return ""
 }
 
+// Loopback returns the flag with which a host name leads to this machine. Unlike localhost, such a name is no secure
+// context over plain HTTP.
+func Loopback(name string) string { return "--host-resolver-rules=MAP " + name + " 127.0.0.1" }
+
+// Trust returns the flag with which the browser accepts the key of a certificate.
+func Trust(cert *x509.Certificate) string {
+	sum := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
+	return "--ignore-certificate-errors-spki-list=" + base64.StdEncoding.EncodeToString(sum[:])
+}
+
 // Start opens an empty page in a browser with a new profile. The browser ends with the test. The page may send requests
-// only to origin; any other request fails the test.
-func Start(t testing.TB, origin string) *Page {
+// only to origin; any other request fails the test. The browser also gets the flags, such as [Loopback].
+func Start(t testing.TB, origin string, flags ...string) *Page {
 	t.Helper()
 	path, dir := find(t), t.TempDir()
 	args := []string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-		"--disable-sync", "--remote-debugging-pipe", "--user-data-dir=" + dir, "about:blank",
+		"--disable-sync", "--no-proxy-server", "--remote-debugging-pipe", "--user-data-dir=" + dir,
 	}
+	args = slices.Concat(args, flags, []string{"about:blank"})
 	if os.Getuid() == 0 {
 		args = append([]string{"--no-sandbox"}, args...) // Chromium's sandbox does not work for root
 	}

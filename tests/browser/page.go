@@ -173,6 +173,18 @@ func (p *Page) Click(selector, text string) {
 	p.t.Fatalf("%s with the text %q moved away from each click", selector, text)
 }
 
+// DoubleClick clicks twice in quick succession on the first element that matches a selector and contains the text.
+func (p *Page) DoubleClick(selector, text string) {
+	p.t.Helper()
+	x, y := p.find(selector, text)
+	for _, count := range []int{1, 2} {
+		for _, kind := range []string{"mousePressed", "mouseReleased"} {
+			params := map[string]any{"type": kind, "x": x, "y": y, "button": "left", "clickCount": count}
+			p.call("Input.dispatchMouseEvent", params, nil)
+		}
+	}
+}
+
 // Drag drags the element that matches selector, and drops it on the element that matches target and contains the text.
 // If several elements match, Drag uses the first one.
 func (p *Page) Drag(selector, target, text string) {
@@ -222,6 +234,13 @@ func (p *Page) Type(text string) {
 	p.t.Helper()
 	p.Eval("document.activeElement.select?.()")
 	p.call("Input.insertText", map[string]any{"text": text}, nil)
+}
+
+// Paste inserts the text of the clipboard into the focused field.
+func (p *Page) Paste() {
+	p.t.Helper()
+	p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "commands": []string{"paste"}}, nil)
+	p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyUp"}, nil)
 }
 
 // Fill clicks a field and replaces its text.

@@ -21,25 +21,50 @@ const keep = (name, value) => { try { sessionStorage.setItem(name, value); } cat
 let settings = { control: false, program: "upkeepctl", lab: false };
 let consoleToken = "", userToken = "";
 
+const givenToken = () => /^#token=(.+)$/.exec(location.hash)?.[1];
+
 // begin removes the console's token from the address bar, where others could read it, and returns the settings.
 export async function begin() {
-  const [, given] = /^#token=(.+)$/.exec(location.hash) || [];
+  const given = givenToken();
   if (given) {
     keep("upkeep-console", given);
     history.replaceState(null, "", location.pathname + "#/");
   }
-  consoleToken = kept("upkeep-console");
+  consoleToken = given || kept("upkeep-console");
   userToken = kept("upkeep-user");
+  // An address that differs only in its token does not load the page again.
+  addEventListener("hashchange", () => givenToken() && location.reload());
+  // The back button can return to a page that the browser has kept since before a logout.
+  addEventListener("pageshow", () => userToken !== kept("upkeep-user") && newPage());
   const response = await fetch("settings.json");
   settings = await response.json();
   return settings;
 }
 
-export function setUser(token, name = "") {
-  userToken = token;
+/** newPage replaces the page, and with it all that it has read, watches, or shows in its list of commands. */
+function newPage() {
+  document.body.style.display = "none"; // the member may be slow to answer
+  location.reload();
+}
+
+/** @type {(member: number, name: string, password: string) => Promise<void>} continues as a user, on a new page */
+export async function logIn(member, name, password) {
+  userToken = ""; // the member would refuse a token that has expired
+  const { token } = await call(member, "auth/authenticate", { name, password });
   keep("upkeep-user", token);
   keep("upkeep-user-name", name);
+  if (kept("upkeep-user") !== token) throw new Error("To log in, allow this site to store data in the browser.");
+  newPage();
 }
+
+/** logOut continues without a user, on a new page. */
+export function logOut() {
+  keep("upkeep-user", "");
+  keep("upkeep-user-name", "");
+  history.replaceState(null, "", location.pathname + location.hash.split("?")[0]); // the parameters name keys
+  newPage();
+}
+
 export const userName = () => userToken && kept("upkeep-user-name");
 
 const headers = () => ({

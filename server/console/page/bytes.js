@@ -38,7 +38,8 @@ export function rangeOf(prefix) {
   return { key: encode(bytes), range_end: prefixEnd(bytes) };
 }
 
-const strict = new TextDecoder("utf-8", { fatal: true });
+const exactly = { fatal: true, ignoreBOM: true }; // by default, a byte order mark at the start is dropped
+const strict = new TextDecoder("utf-8", exactly);
 // Control characters, and characters that change the direction of text or have no width.
 const hidden = /[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff0-\ufffb]/g;
 
@@ -52,20 +53,36 @@ export function asText(bytes) {
   }
 }
 
-// show returns bytes as a single line of unambiguous text. The last character may be incomplete, because the API truncates long values.
-export function show(bytes, most = Infinity) {
-  const head = bytes.length > 4 * most ? bytes.subarray(0, 4 * most) : bytes;
-  let text;
-  for (let less = 0; less < 4 && text === undefined; less++) {
-    try {
-      text = strict.decode(head.subarray(0, head.length - less));
-    } catch { /* the next try is one byte shorter */ }
+/**
+ * wholeCharacters returns the start of a truncated value without the incomplete character in which it may end.
+ * @type {(bytes: Uint8Array) => Uint8Array}
+ */
+export function wholeCharacters(bytes) {
+  try {
+    return new TextEncoder().encode(new TextDecoder("utf-8", exactly).decode(bytes, { stream: true }));
+  } catch {
+    return bytes; // they are no text
   }
-  if (text === undefined) text = Array.from(head, escaped).join("");
-  else text = text.replace(hidden, (c) => c === "\n" ? "⏎" : c === "\t" ? "⇥" : "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0"));
+}
+
+const likeEscape = /\\(?=x[0-9a-f]{2})/g;
+
+// show returns bytes as a single line of text. Unless they are UTF-8, all bytes but those of plain ASCII are escaped.
+export function show(bytes, most = Infinity) {
+  const enough = 4 * (most + 1);
+  const head = bytes.length > enough ? wholeCharacters(bytes.subarray(0, enough)) : bytes;
+  let text;
+  try {
+    text = strict.decode(head).replace(likeEscape, "\\x5c").replace(hidden, visible);
+  } catch {
+    text = Array.from(head, escaped).join("");
+  }
   const characters = text.length > most ? Array.from(text) : text;
   return characters.length > most ? (typeof characters === "string" ? characters : characters.slice(0, most - 1).join("")) + "…" : text;
 }
+
+/** @type {(c: string) => string} */
+const visible = (c) => c === "\n" ? "⏎" : c === "\t" ? "⇥" : "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0");
 
 function escaped(byte) {
   return byte >= 0x20 && byte < 0x7f && byte !== 0x5c ? String.fromCharCode(byte) : "\\x" + byte.toString(16).padStart(2, "0");

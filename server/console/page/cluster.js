@@ -7,8 +7,8 @@ import { hex } from "./format.js";
 //	{ members: [{ number, name, id, state, cut, removed, url, raft, role, error, seen }], leader, time }
 //
 // members is sorted by number. state is the state of the process, or "" if it is unknown. role is set for members whose state comes from
-// another member; it is "" if that member has no connection to them. leader is the member with the highest term that reports itself as the
-// leader, or undefined if there is none.
+// another member; it is "" if that member has no connection to them, and undefined if it does not answer itself.
+// leader is the member with the highest term that reports itself as the leader, or undefined if there is none.
 export async function look(settings, before, signal) {
   const members = settings.control ? await fromProcesses(before, signal) : await fromMember(before, signal);
   const leaders = members.filter((m) => m.raft?.role === "leader").sort((a, b) => b.raft.term - a.raft.term);
@@ -42,11 +42,21 @@ async function fromMember(before, signal) {
   await ask(me, signal);
   if (!me.raft) {
     const old = before?.members.find((m) => m.here);
-    return [{ ...old, ...me, name: old?.name || "this member", id: old?.id }, ...(before?.members.filter((m) => !m.here) || [])];
+    const others = before?.members.filter((m) => !m.here).map((m) => ({ ...m, role: undefined })) ?? [];
+    return [{ ...me, name: old?.name || "this member", id: old?.id }, ...others];
   }
   me.name = me.raft.member.name;
   me.id = me.raft.member.member_id;
   return [me, ...(me.raft.peers || []).filter((p) => p.id !== me.id).map((p, i) => stranger(p, 100 + i, me))];
+}
+
+/**
+ * unanswered returns what remains of the last result of look after the next one has failed: the names of the members.
+ * @type {(cluster: { members: { here: boolean }[] }, error: Error) => object}
+ */
+export function unanswered(cluster, error) {
+  const members = cluster.members.map((m) => ({ ...m, raft: undefined, role: undefined, state: "", error }));
+  return { members, leader: undefined, time: Date.now() };
 }
 
 // stranger returns a member as another member sees it.
@@ -69,6 +79,14 @@ async function ask(m, signal) {
  * @param {{raft?: object, error?: object}} m
  */
 export const isRunning = (m) => Boolean(m.raft || m.error);
+/**
+ * absence says why a member has no state of raft.
+ * @type {(m: { state?: string, error?: { unreachable?: boolean } }) => string}
+ */
+export function absence({ state, error }) {
+  if (state && state !== "serving") return state;
+  return error && !error.unreachable ? "unknown" : "no answer";
+}
 export const revisionOf = (m) => Number(m?.raft?.revisions?.current || 0);
 export const compactedOf = (m) => Math.max(0, Number(m?.raft?.revisions?.compacted || 0));
 // isSilent returns whether a member does not run or does not answer.

@@ -27,13 +27,24 @@ function Entry({ entry, ctl }) {
 }
 
 function Copy({ text, title, children }) {
-  const [copied, setCopied] = useState(false);
-  const copy = async () => {
-    try {
-      await navigator.clipboard.writeText(text);
-      setCopied(true);
-      setTimeout(() => setCopied(false), 1500);
-    } catch { /* not permitted by the browser; users can still select the line */ }
+  const [result, setResult] = useState("");
+  const click = async () => {
+    setResult(await copy(text) ? "Copied" : "Not allowed");
+    setTimeout(() => setResult(""), 1500);
   };
-  return html`<button class="quiet" title=${title || "Copy"} onClick=${copy}>${copied ? "Copied" : children}</button>`;
+  return html`<button class="quiet" title=${title || "Copy"} onClick=${click}>${result || children}</button>`;
+}
+
+/** @type {(text: string) => Promise<boolean>} puts text on the clipboard, and reports whether the browser allowed it */
+async function copy(text) {
+  if (await navigator.clipboard?.writeText(text).then(() => true, () => false)) return true;
+  // navigator.clipboard needs a permission, and TLS or localhost. The older command copies the selection.
+  const focused = document.activeElement;
+  const field = Object.assign(document.createElement("textarea"), { value: text });
+  document.body.append(field);
+  field.select();
+  const isCopied = document.execCommand("copy");
+  field.remove();
+  focused?.focus();
+  return isCopied;
 }

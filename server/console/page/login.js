@@ -1,19 +1,16 @@
 // The login form, which appears while authentication is on.
 import { html, useState } from "./ui.js";
 import { useApp } from "./app.js";
-import { setUser } from "./api.js";
+import { logIn } from "./api.js";
 
-export function Login({ done }) {
-  const { call, member } = useApp();
+export function Login() {
+  const { member } = useApp();
   const [failure, setFailure] = useState("");
   const login = async (e) => {
     e.preventDefault();
     const { name, password } = e.target.elements;
     try {
-      setUser("");
-      const { token } = await call("auth/authenticate", { name: name.value, password: password.value });
-      setUser(token, name.value);
-      done();
+      await logIn(member?.number ?? 0, name.value, password.value);
     } catch (err) {
       setFailure(err.message);
     }

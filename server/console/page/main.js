@@ -1,8 +1,8 @@
 // The frame of the page: the views, the selection of a member, and the list of commands at the bottom.
 import { html, render, useState, useEffect, useCallback, useRef } from "./ui.js";
-import { begin, call, setUser, userName } from "./api.js";
+import { begin, call, logOut, userName } from "./api.js";
 import { usePoll } from "./poll.js";
-import { isRunning, look, revisionOf } from "./cluster.js";
+import { absence, isRunning, look, revisionOf, unanswered } from "./cluster.js";
 import { App } from "./app.js";
 import { Boundary } from "./boundary.js";
 import { count } from "./format.js";
@@ -43,7 +43,8 @@ function Page({ settings }) {
     home.current ||= await homeOf(settings, before.current.members, signal);
     return before.current;
   }, []);
-  const cluster = asShown(useMoment(latest));
+  const known = asShown(useMoment(latest));
+  const cluster = known && error ? unanswered(known, error) : known;
 
   useEffect(() => {
     document.documentElement.dataset.size = sizes[size];
@@ -53,8 +54,10 @@ function Page({ settings }) {
     document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
   }, [route.view]);
 
-  const shown = useRef();
-  const member = shown.current = cluster ? memberToShow(cluster, chosen, shown.current) : undefined;
+  const shown = useRef(), used = useRef(null); // used is the name of the view in which the user has clicked or typed
+  if (used.current !== route.view) used.current = null;
+  const use = () => { used.current = route.view; };
+  const member = shown.current = cluster && memberToShow(cluster, chosen, shown.current, used.current !== null);
   const number = member?.number ?? 0;
 
   const ask = useCallback((path, body, options) => call(number, path, body, options), [number]);
@@ -108,13 +111,15 @@ function Page({ settings }) {
         <a href=${"#/" + name} aria-current=${it === View ? "page" : null} title=${`Key ${i + 1}`}>${title}</a>`)}</nav>
       <${Members} cluster=${cluster} member=${member} choose=${choose} />
       <span class="figures" title="The latest revision of the selected member">revision <b>${member?.raft ? count(revisionOf(member)) : "–"}</b></span>
-      ${userName() && html`<button class="quiet" title="Authentication is on" onClick=${() => { setUser(""); setLogin(true); }}>Log out ${userName()}</button>`}
+      ${userName() && html`<button class="quiet" title="Authentication is on"
+        onClick=${logOut}>Log out ${userName()}</button>`}
       <button class="quiet" title="Larger letters" aria-label="Larger letters" onClick=${() => setSize((n) => (n + 1) % sizes.length)}>Aa</button>
       <button class="quiet" title="Light or dark" aria-label="Light or dark" onClick=${() => { document.documentElement.dataset.theme = dark ? "light" : "dark"; setDark(!dark); }}>◐</button>
     </header>
     <div class=${hasLab ? "with lab" : "with"}>
       ${hasLab && html`<${Boundary} what="The lab"><${Lab} /></${Boundary}>`}
-      <main id="main" tabindex="-1">${nameless ? html`<${Login} done=${() => { setLogin(false); again(); }} />` : html`<${Boundary} key=${title} what=${`The view “${title}”`}><${View} /></${Boundary}>`}</main>
+      <main id="main" tabindex="-1" onClickCapture=${use} onInputCapture=${use}>${nameless ? html`<${Login} />`
+        : html`<${Boundary} key=${title} what=${`The view “${title}”`}><${View} /></${Boundary}>`}</main>
     </div>
     <${Warnings} cluster=${cluster} member=${member} error=${error} version=${settings.version} />
     ${(!isFramed || log.length > 0) && html`<${Commands} log=${log} />`}
@@ -122,18 +127,20 @@ function Page({ settings }) {
 }
 
 /**
- * memberToShow returns the member that the user has chosen, or else the leader. If no leader answers, the previous member stays as long as it
- * runs. The views start anew for another member, so a single late answer would otherwise clear what the user has typed and selected.
+ * memberToShow returns the member that the user has chosen, or else the leader. If the user works in the view, or if no
+ * leader answers, the previous member stays as long as it runs. The views start anew for another member, so an election
+ * or a late answer would otherwise clear the user's input, and send the next click elsewhere.
  * @template {{number: number, here: boolean, raft?: object, error?: object}} Member
  * @param {{members: Member[], leader?: Member}} cluster
  * @param {?number} chosen
- * @param {Member} [previous]
+ * @param {Member | undefined} previous
+ * @param {boolean} isInUse
  */
-function memberToShow({ members, leader }, chosen, previous) {
+function memberToShow({ members, leader }, chosen, previous, isInUse) {
   const here = members.filter((m) => m.here);
   const stays = here.find((m) => m.number === previous?.number && isRunning(m));
   const usual = isFramed && here.find(isRunning) || leader; // in the playground, commands go to the first member
-  return here.find((m) => m.number === chosen) || here.find((m) => m === usual)
+  return here.find((m) => m.number === chosen) || (isInUse && stays) || here.find((m) => m === usual)
     || stays || here.find((m) => m.raft) || members[0];
 }
 
@@ -142,7 +149,7 @@ function Members({ cluster, member, choose }) {
   const here = cluster.members.filter((m) => m.here && !m.removed);
   return html`<div class="members" role="radiogroup" aria-label="Member">${here.map((m) => html`
     <button role="radio" aria-checked=${m === member} onClick=${() => choose(m.number)}
-      title=${`Show ${m.name}: ${m.raft?.role || m.state || "no answer"}`}><${Role} member=${m} /> ${m.name}</button>`)}</div>`;
+      title=${`Show ${m.name}: ${m.raft?.role || absence(m)}`}><${Role} member=${m} /> ${m.name}</button>`)}</div>`;
 }
 
 // newer returns whether version a is newer than version b. It compares 1.10.0 with 1.9.0 by their numbers.

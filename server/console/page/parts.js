@@ -2,18 +2,19 @@
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./ui.js";
 import { call } from "./api.js";
 import { useApp } from "./app.js";
-import { isSilent } from "./cluster.js";
+import { absence, isSilent } from "./cluster.js";
 import { hex } from "./format.js";
 import { endpoint } from "./shell.js";
 
 const roles = {
   leader: ["◆", "leader"], follower: ["●", "follower"], learner: ["○", "learner"], candidate: ["▲", "candidate"], "pre-candidate": ["△", "pre-candidate"],
 };
+const absences = { paused: "‖", unknown: "?" };
 
 // Role shows the role of a member by its shape, and not only by its color.
 export function Role({ member, named = false }) {
   const role = member.raft?.role || member.role;
-  const [glyph, name] = roles[role] || (member.state === "paused" ? ["‖", "paused"] : ["✕", member.state || "no answer"]);
+  const [glyph, name] = roles[role] || [absences[absence(member)] ?? "✕", absence(member)];
   return html`<span class=${"role " + (role || "off")}><span aria-hidden="true">${glyph}</span>${named ? " " + name : ""}</span>`;
 }
 
@@ -50,7 +51,7 @@ export function Failure({ error, what }) {
   return html`<p class="failure" role="alert">${text}</p>`;
 }
 
-// Sure is a button for irreversible actions. It must be pressed twice.
+// Sure is a button for irreversible actions. It must be pressed twice. A double click or a held key counts once.
 export function Sure({ sure, act, children }) {
   const [asked, ask] = useState(false);
   useEffect(() => {
@@ -58,7 +59,16 @@ export function Sure({ sure, act, children }) {
     const timer = setTimeout(() => ask(false), 5000);
     return () => clearTimeout(timer);
   }, [asked]);
-  return html`<button class=${asked ? "main danger" : ""} onBlur=${() => ask(false)} onClick=${() => { ask(!asked); if (asked) act(); }}>${asked ? sure : children}</button>`;
+  const click = (/** @type {MouseEvent} */ e) => {
+    if (e.detail > 1) return;
+    ask(!asked);
+    if (asked) act();
+  };
+  const press = (/** @type {KeyboardEvent} */ e) => {
+    if (e.repeat && e.key === "Enter") e.preventDefault();
+  };
+  return html`<button class=${asked ? "main danger" : ""} onBlur=${() => ask(false)} onClick=${click}
+    onKeyDown=${press}>${asked ? sure : children}</button>`;
 }
 
 // Marked shows the commands in a message, which are between backquotes, as code.

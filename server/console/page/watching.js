@@ -1,15 +1,22 @@
 // The watch of this page. It continues while the page shows other views.
 import { useEffect, useState } from "./ui.js";
 import { stream } from "./api.js";
-import { decode, rangeOf } from "./bytes.js";
+import { decode, rangeOf, wholeCharacters } from "./bytes.js";
 
 const kept = 100; // number of events to keep
+const keptBytes = 512; // of each value; more than the view shows
 
 let watch = null; // { member, prefix, name, ended, count, events, next, stalled }
 let note = null; // why the last watch ended: { text, from }
 let drawing = 0;
 const views = new Set();
 const draw = () => { drawing ||= requestAnimationFrame(() => { drawing = 0; views.forEach((redraw) => redraw({})); }); };
+
+// crypto.randomUUID exists only with TLS or on localhost.
+const randomName = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
+
+/** @type {(value: Uint8Array) => Uint8Array} */
+const head = (value) => value.length > keptBytes ? wholeCharacters(value.slice(0, keptBytes)) : value;
 
 // useWatch returns the watch and the reason why the last one ended. Either may be null.
 export function useWatch() {
@@ -24,7 +31,10 @@ export function useWatch() {
 // openWatch watches the keys that begin with prefix, from a revision or from now on. It returns the first revision once the watcher exists.
 export function openWatch(member, prefix, from) {
   closeWatch();
-  const w = watch = { member, prefix, name: crypto.randomUUID(), ended: new AbortController(), count: 0, events: [], next: Number(from || 0), stalled: false };
+  const w = watch = {
+    member, prefix, name: randomName(), ended: new AbortController(), count: 0, events: [], next: Number(from || 0),
+    stalled: false,
+  };
   return new Promise((created, refused) => {
     const end = (text, next) => {
       if (watch === w) {
@@ -42,7 +52,10 @@ export function openWatch(member, prefix, from) {
         w.next ||= Number(m.header.revision) + 1;
         created(w.next);
       }
-      const events = (m.events || []).map((e) => ({ deleted: e.type === "DELETE", revision: Number(e.kv.mod_revision), key: decode(e.kv.key), value: decode(e.kv.value).slice(0, 400) }));
+      const events = (m.events || []).map((e) => ({
+        deleted: e.type === "DELETE", revision: Number(e.kv.mod_revision), key: decode(e.kv.key),
+        value: head(decode(e.kv.value)),
+      }));
       if (events.length) {
         w.count += events.length;
         w.next = events.at(-1).revision + 1;

@@ -1,5 +1,5 @@
 // The state of the picture in one sentence.
-import { plural } from "../format.js";
+import { list, plural } from "../format.js";
 import { conflicts, lastIndex } from "./state.js";
 import { quorum } from "./walk.js";
 
@@ -11,6 +11,11 @@ export function headline(state) {
   const reachable = members.filter((m) => m.running && !m.cut), needed = quorum(state);
   const up = reachable.filter((m) => m.role !== "learner").length;
   const leader = reachable.filter((m) => m.role === "leader").sort((a, b) => b.term - a.term)[0];
+  const unknown = members.filter((m) => m.mayRun && !m.cut && m.role !== "learner").map((m) => m.name);
+  if (unknown.length && !reachable.length) return "The state of the cluster is unknown.";
+  if (unknown.length && up + unknown.length >= needed && (up < needed || !leader)) {
+    return `The state of ${list(unknown)} is unknown, and so is whether the cluster can commit entries.`;
+  }
   if (up < needed) return `Only ${up} of ${voters} voters can reach each other, and ${needed} are needed. No entry can be committed.`;
   const last = Math.max(...members.map(lastIndex));
   const [different] = conflicts(state, Math.max(1, last - searched), last);

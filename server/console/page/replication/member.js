@@ -7,10 +7,14 @@ import { promote, remove, typed } from "./actions.js";
 import { Put } from "./put.js";
 
 export function Member({ member: m, children }) {
-  const { settings, cluster, ctl, perform } = useApp();
+  const { settings, cluster, ctl, perform, choose } = useApp();
   const lead = cluster.leader, learner = isLearner(m, lead);
   if (m.removed) return html`<section class="act" aria-label=${`Actions on ${m.name}`}><span class="who">${m.name}</span> was removed from the cluster. Its data is still in its directory.${children}</section>`;
-  const button = (label, verb) => html`<button onClick=${() => perform(typed(`${verb} ${m.number}`))}>${label}</button>`;
+  const control = (/** @type {string} */ verb) => {
+    choose(m.number); // the buttons stay with this member, even once it has ended
+    perform(typed(`${verb} ${m.number}`));
+  };
+  const button = (label, verb) => html`<button onClick=${() => control(verb)}>${label}</button>`;
   return html`<section class="act" aria-label=${`Actions on ${m.name}`}>
     <span class="who">${m.name}</span>
     ${m.here && isRunning(m) && html`<${Put} member=${m} />`}

@@ -33,7 +33,8 @@ function Node({ g, member: m, left }) {
     <circle class="ground" cx=${x} cy=${y} r=${r} />
     ${left !== null && html`<circle class=${left < 0.5 ? "timer late" : "timer"} cx=${x} cy=${y} r=${r} stroke-dasharray=${`${around * left} ${around}`} transform=${`rotate(-90 ${x} ${y})`}>
       <title>The time that is left until this member starts an election</title></circle>`}
-    <text x=${x} y=${y} dy="0.36em" text-anchor="middle">${g.hall ? m.name : m.running ? glyphs[m.role] : "✕"}</text>
+    <text x=${x} y=${y} dy="0.36em" text-anchor="middle">${
+      g.hall ? m.name : m.running ? glyphs[m.role] : m.mayRun ? "?" : "✕"}</text>
   </g>`;
 }
 

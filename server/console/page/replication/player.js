@@ -35,7 +35,8 @@ export function usePlayer(recording, cluster, still, from = recording.start) {
       if (left < instant) return;
       const flight = deadline.current === null ? speeds[speed].flight : commandFlight;
       const next = cluster && outruns(recording) ? end
-        : still ? recording.next(now.current) ?? end : advance(recording, now.current, passed, flight);
+        : still ? recording.next(now.current) ?? end
+        : advance(recording, now.current, passed, flight, Boolean(cluster));
       go(Math.min(end, next));
     };
     timer = requestAnimationFrame(tick);

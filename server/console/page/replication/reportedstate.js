@@ -1,5 +1,5 @@
 // The state of the picture without a recording: the answers of the members about their logs. It has no messages and no election timers.
-import { isLearner } from "../cluster.js";
+import { absence, isLearner } from "../cluster.js";
 import { emptyState } from "./state.js";
 
 // reportedState combines the state of the cluster with the latest known log of each member. logs maps the ID of a member to
@@ -20,6 +20,7 @@ function member(m, cluster) {
   const numberOf = (id) => cluster.members.find((other) => other.id === id)?.number || 0;
   return {
     number: m.number, name: m.name, running: Boolean(m.raft || m.role), cut: Boolean(m.cut),
+    mayRun: !m.raft && !m.role && (!m.state || m.state === "serving"), // no process is known to have ended or paused
     role: isLearner(m, cluster.leader) ? "learner" : m.raft?.role || m.role || "follower",
     term: Number(m.raft?.term || 0), vote: numberOf(m.raft?.vote), leader: numberOf(m.raft?.leader),
     snapshot: { index: 0, term: 0 }, entries: [], synced: 0, committed: 0, applied: 0, saved: 0,
@@ -28,8 +29,8 @@ function member(m, cluster) {
 
 // reason says why a member does not report its log.
 function reason(m, cluster) {
-  if (m.here) return m.state && m.state !== "serving" ? m.state : "no answer";
-  if (!m.role) return "not connected";
+  if (m.here) return absence(m);
+  if (!m.role) return m.role === "" ? "not connected" : "unknown";
   const match = Number(cluster.leader?.raft.peers.find((p) => p.id === m.id)?.match || 0);
   return match ? `has the leader's entries up to ${match}` : "its log is not visible here";
 }

@@ -1,4 +1,4 @@
-// The action of the button Defragment.
+// Defragmentations, and runs of maintenance that the page waits for.
 // @ts-check
 import { call } from "../api.js";
 import { isLearner } from "../cluster.js";
@@ -18,24 +18,31 @@ const done = "defragmented all members";
  * @type {(ctl: string, members: Member[], selected: number) => Action} selected is the number of the member to ask
  */
 export function defragmentation(ctl, members, selected) {
-  if (!members.every((m) => m.here && m.raft && !isLearner(m))) {
-    return { line: `${ctl} maintenance run defrag --cluster`, run: () => runOnCluster(selected) };
+  if (!reachesAll(members)) {
+    const run = () => runToEnd(selected, "DEFRAG").then(() => done);
+    return { line: `${ctl} maintenance run defrag --cluster`, run };
   }
-  return { line: `${ctl} defrag --cluster`, same: true, run: async () => {
-    for (const { number } of members) await call(number, "maintenance/defragment", {}, { timeout: Infinity });
-    return done;
-  } };
+  return { line: `${ctl} defrag --cluster`, same: true, run: () => defragmentEach(members) };
 }
 
-/** @type {(member: number) => Promise<string>} */
-async function runOnCluster(member) {
-  const { run } = await call(member, "upkeep/run", { kind: "DEFRAG" });
+/** @type {(members: Member[]) => boolean} reports whether the page can call each member to defragment it */
+export const reachesAll = (members) => members.every((m) => m.here && m.raft && !isLearner(m));
+
+/** @type {(members: Member[]) => Promise<string>} */
+export async function defragmentEach(members) {
+  for (const { number } of members) await call(number, "maintenance/defragment", {}, { timeout: Infinity });
+  return done;
+}
+
+/** @type {(member: number, kind: string) => Promise<void>} requests a run, and fails if the run does */
+export async function runToEnd(member, kind) {
+  const { run } = await call(member, "upkeep/run", { kind });
   for (;;) {
     /** @type {{ runs?: { id: string, state?: string, message?: string }[] }} */
     const { runs = [] } = await call(member, "upkeep/status");
     const it = runs.find((r) => r.id === run);
-    if (it?.state === "FAILED" || it?.state === "CANCELLED") throw new Error(it.message);
-    if (!it || it.state) return done;
+    if (it?.state === "FAILED" || it?.state === "CANCELLED") throw new Error(it.message?.split("\n")[0]);
+    if (!it || it.state) return;
     await new Promise((later) => setTimeout(later, 500));
   }
 }

@@ -28,11 +28,7 @@ export function File() {
   const asked = member?.raft ? member : members.find((m) => m.raft) ?? member;
   /** @type {{ value?: Days | null, error: ?Error }} */
   const { value: days = known, error } = usePoll(async (/** @type {AbortSignal} */ signal) => {
-    const latest = await readDays((path, body) => call(asked.number, path, body, { signal }), known ?? undefined)
-      .catch((failure) => {
-        if (failure.code === 7) known = undefined; // another user has logged in
-        throw failure;
-      });
+    const latest = await readDays((path, body) => call(asked.number, path, body, { signal }), known ?? undefined);
     if (!signal.aborted) known = latest;
     return latest;
   }, [asked?.number], known === null ? 60000 : 1000);

@@ -7,7 +7,8 @@ import { word } from "../shell.js";
 import { decode, show } from "../bytes.js";
 import { Stale } from "../age.js";
 import { Bar, Failure, Line, Marked, Table, useLargest } from "../parts.js";
-import { fullness, isOpen, partsOf, Problem, problemOf, sorted } from "./space.js";
+import { Problem } from "./remedy.js";
+import { isOpen, partsOf, problemOf, sorted } from "./space.js";
 
 const kinds = {
   DEFRAG: "defragment", COMPACT: "compact", MOVE_LEADER: "move leadership", RECOVER: "recover", BACKUP: "backup",
@@ -31,7 +32,7 @@ function MemberMaintenance() {
   return html`<section class="view" aria-label="Maintenance"><${Stale} />
     <${Failure} error=${status.error} what="the state of maintenance" />
     ${!s && !status.error && html`<p class="muted">Loading…</p>`}
-    ${s && html`<${Problem} status=${s} again=${again} />
+    ${s && html`<${Problem} status=${s} again=${again} title=${(task) => `${kind(task.kind)} ${name(task.member)}`} />
       <${Problems} problems=${s.problems || []} />
       <div class="wide"><div class="view" style=${{ padding: 0 }}>
         <${Open} status=${s} waiting=${waiting} name=${name} />
@@ -103,8 +104,9 @@ function Figures({ members }) {
     <tbody>${members.map((m) => {
       const file = Number(m.file || 0), used = Number(m.in_use || 0);
       const jobs = (m.jobs || []).map((j) => `${j.job}${Number(j.total) ? ` ${percent(Number(j.done || 0), Number(j.total))}` : ""}`).join(", ");
+      const alarm = m.full_disk ? "disk full" : m.no_space && "NOSPACE";
       return html`<tr><th>${m.name || hex(m.member)}${m.is_leader ? " ◆" : ""}</th>
-        <td>${fullness(m) ? html`<strong class="alarm">▲ ${fullness(m)}</strong>`
+        <td>${alarm ? html`<strong class="alarm">▲ ${alarm}</strong>`
           : m.damage ? "corrupt" : m.unhealthy || jobs || m.busy || "healthy"}</td>
         <td class="bars"><${Bar} label=${`${size(file)}, ${percent(file - used, file)} free`} whole=${largest}
           parts=${partsOf(m.account, file, used)} /></td>

@@ -1,6 +1,7 @@
 // The panel beside the grid. It shows the selected change or revision, and the possible actions.
 import { html, useEffect, useState } from "../ui.js";
 import { useApp } from "../app.js";
+import { usePoll } from "../poll.js";
 import { decode, encode, encodeText, rangeOf, show } from "../bytes.js";
 import { count, plural, size } from "../format.js";
 import { keyLine, putLine, restoreLine, word } from "../shell.js";
@@ -16,10 +17,14 @@ export function Panel(props) {
   </div>`;
 }
 
-function Compact({ line, going, compactAt }) {
+function Compact({ line, floor, going, compactAt }) {
   const { ctl, call, perform } = useApp();
   const text = `${ctl} compact ${line}`;
-  const freed = going.reduce((n, c) => n + c.bytes, 0);
+  // A compaction concerns all keys, and the grid has only some. So the member counts.
+  const request = { compact_revision: String(line), key_limit: "1", change_limit: "1", value_limit: "-1" };
+  const { value, error, fresh } = usePoll((signal) => call("inspect/history", request, { signal, timeout: 60000 }),
+    [line, floor], 60000);
+  const removed = fresh && !error ? value?.removed_changes : undefined;
   const run = async () => {
     if (await perform({ line: text, same: true, run: async () => {
       await call("kv/compaction", { revision: String(line) });
@@ -27,10 +32,25 @@ function Compact({ line, going, compactAt }) {
     } })) compactAt(0);
   };
   return html`<section><h2>Compact at ${count(line)}</h2>
-    <p>${going.length ? html`This deletes <strong>${plural(going.length, "change")}</strong> in the grid, with ${size(freed)} of values.` : "This deletes no change in the grid."}
+    <p>${fresh ? html`<${Loss} removed=${removed} inGrid=${going.length} />` : "Counting the changes that will go…"}
       ${" "}Values that are current at revision ${count(line)} are kept. Reads and watches below it will fail.</p>
     <${Line}>${text}</${Line}>
-    <p class="actions"><button class="main danger" onClick=${run}>Compact</button><button onClick=${() => compactAt(0)}>Cancel</button></p></section>`;
+    <p class="actions"><button class="main danger" disabled=${!fresh} onClick=${run}>Compact</button>
+      <button onClick=${() => compactAt(0)}>Cancel</button></p></section>`;
+}
+
+/**
+ * Loss says how many changes a compaction deletes. removed is undefined if the member has not counted them, for example
+ * because the user may not read all keys.
+ * @param {{ removed?: string, inGrid: number }} props
+ */
+function Loss({ removed, inGrid }) {
+  if (removed === undefined) {
+    return html`This deletes <strong>an unknown number of changes</strong>, also of keys that are not in the grid.`;
+  }
+  const hidden = Number(removed) - inGrid;
+  return html`This deletes <strong>${plural(removed, "change")}</strong>${
+    hidden > 0 ? `, of which the grid shows ${inGrid ? count(inGrid) : "none"}` : ""}.`;
 }
 
 const mostRead = 20;
@@ -63,7 +83,7 @@ function Read({ reading, read, prefix, floor }) {
 
 const mostShown = 64 << 10;
 
-function Selected({ change: c, select, current, floor }) {
+function Selected({ change: c, select, floor }) {
   const app = useApp(), { ctl, call, perform } = app;
   const [whole, setWhole] = useState(null);
   useEffect(() => setWhole(null), [c.id]);
@@ -102,7 +122,8 @@ function Selected({ change: c, select, current, floor }) {
         <div><dt>size</dt><dd>${size(c.bytes)}</dd></div>`}
       <div><dt>compaction</dt><dd>${c.removedBy ? `deletes this change at revision ${count(c.removedBy)} or later` : "keeps this change, because it is current"}</dd></div>
     </dl>
-    ${!c.deletion && html`<pre class="content" tabindex="0" aria-label="Value">${show(value, mostShown) || "(empty)"}</pre>`}
+    ${!c.deletion && html`<pre class="content" tabindex="0" aria-label="Value">${
+      c.bytes ? show(value, mostShown) : "(empty)"}</pre>`}
     ${!c.deletion && c.bytes > value.length && html`<p class="muted">The first ${size(value.length)} of ${size(c.bytes)}. <button onClick=${all}>Read all</button></p>`}
     ${whole && whole.length > mostShown && html`<p class="muted">The first ${count(mostShown)} characters of ${size(whole.length)}.</p>`}
     <p class="actions">${!c.deletion && c.removedBy > 0 && html`<button onClick=${restore}>Restore this value</button>`}<button onClick=${remove}>Delete key</button></p></section>`;

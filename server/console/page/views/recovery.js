@@ -3,21 +3,32 @@ import { html } from "../ui.js";
 import { useApp } from "../app.js";
 import { usePoll } from "../poll.js";
 import { encode, encodeText } from "../bytes.js";
-import { list, plural } from "../format.js";
+import { count } from "../format.js";
 import { compactedOf, revisionOf } from "../cluster.js";
 import { Marked } from "../parts.js";
 import { defragmentation, progressText } from "./defragment.js";
-import { Fill, nameOf, problemOf, sorted, tooFull } from "./space.js";
+import { Advice, compact, disarm, useRecoveryPlan } from "./remedy.js";
+import { Fill, problemOf, sorted } from "./space.js";
 
 const fillBytes = 1 << 20;
 
-// Recovery has a button that fills the files, and the three steps of a recovery. The next step is highlighted.
+/**
+ * nextStep returns the number of the button that does what the server would do first, or 0 if none does.
+ * @type {(remedy: import("./remedy.js").Step[], plan: import("./remedy.js").PlanStep[]) => number}
+ */
+function nextStep([step], [task]) {
+  if (step?.action !== "RECOVER") return ["COMPACT", "DEFRAGMENT", "DISARM"].indexOf(step?.action ?? "") + 1;
+  return task?.blocked ? 0 : { DEFRAG: 2, RECOVER: 3 }[task?.kind] ?? 0;
+}
+
+// Recovery has a button that fills the files, and the three steps of a recovery by hand. During an alarm, it shows the
+// advice of the server, and highlights the step that this begins with.
 export function Recovery() {
   const { ctl, call, perform, member, cluster } = useApp();
   const { value: status, again } = usePoll((signal) => call("upkeep/status", {}, { signal, timeout: 8000 }), []);
-  const revision = revisionOf(member), members = sorted(status), alarms = status?.alarms || [];
-  const problem = status && problemOf(status), full = tooFull(members), compacted = compactedOf(member) >= revision;
-  const next = !problem ? 0 : !compacted ? 1 : full.length ? 2 : 3;
+  const members = sorted(status), alarms = status?.alarms || [], remedy = status?.remedy || [];
+  const problem = status && problemOf(status), next = nextStep(remedy, useRecoveryPlan(status));
+  const revision = Number(remedy.find((step) => step.action === "COMPACT")?.revision ?? revisionOf(member));
   const act = (entry) => async () => { await perform(entry); again(); };
   const fill = act({ same: true, line: `base64 -w0 /dev/urandom | head -c ${fillBytes} | ${ctl} put fill`, run: async () => {
     const noise = new Uint8Array(fillBytes * 3 / 4);
@@ -25,26 +36,29 @@ export function Recovery() {
     const { header } = await call("kv/put", { key: encodeText("fill"), value: encode(new TextEncoder().encode(encode(noise))) }, { timeout: 30000 });
     return `revision ${header.revision}`;
   } });
-  const compact = act({ same: true, line: `${ctl} compact ${revision}`, run: async () => {
-    await call("kv/compaction", { revision: String(revision), physical: true }, { timeout: 60000 });
-    return "deleted the older history; the files keep their size";
-  } });
+  const compaction = act({ same: true, line: `${ctl} compact ${revision}`,
+    run: () => compact(member.number, revision) });
   const present = cluster.members.filter((m) => !m.removed);
   const defragment = act(defragmentation(ctl, present, member?.number));
   const progress = progressText(status);
-  const disarm = act({ same: true, line: `${ctl} alarm disarm`, run: async () => {
-    for (const a of alarms) await call("maintenance/alarm", { action: "DEACTIVATE", memberID: a.member, alarm: a.type });
-    return `disarmed ${plural(alarms.length, "alarm")}`;
-  } });
+  const disarming = act({ same: true, line: `${ctl} alarm disarm`, run: () => disarm(member.number, alarms) });
   const step = (n, name, run, disabled, text) => html`<li class=${n === next ? "next" : ""} aria-current=${n === next ? "step" : null}><button class=${n === next ? "main" : ""} disabled=${disabled} onClick=${run}>${name}</button> <span>${text}</span></li>`;
-  return html`<div class="block"><h2>${problem ? html`<span class="alarm">▲ ${problem}</span>` : "Fill the files, and free space"}</h2>
+  const heading = problem ? html`<h2><span class="alarm">▲ ${problem}</span></h2>`
+    : html`<h2>Fill the files, and free space</h2>`;
+  if (alarms.some(({ type }) => type !== "NOSPACE")) {
+    return html`<div class="block">${heading}<${Advice} status=${status} /></div>`;
+  }
+  return html`<div class="block">${heading}
     ${!problem && html`<p class="actions"><button onClick=${fill}>Put 1 MiB</button><span class="muted">to the key fill</span></p>`}
     <ol class="steps">
-      ${step(1, "Compact", compact, !revision || compacted, "deletes old values. Their pages become free inside the files.")}
+      ${step(1, "Compact", compaction, !status || compactedOf(member) >= revision,
+        `deletes the history before revision ${count(revision)}. Its pages become free inside the files.`)}
       ${step(2, "Defragment", defragment, !members.length,
         "packs the pairs into a new file, on one member after the other.")}
-      ${step(3, "Disarm", disarm, !alarms.length || full.length > 0, !alarms.length ? "clears the alarm, if one is raised." : full.length ? `clears the alarm. First, ${list(full.map(nameOf))} must be below 90 % of the quota.` : "clears the alarm. Then all members accept writes again.")}
+      ${step(3, "Disarm", disarming, !alarms.length, "clears the NOSPACE alarm. It returns if a member is still full.")}
     </ol>
     ${progress && html`<p class="progress" role="status"><${Marked} text=${progress} /></p>`}
-    ${members.some((m) => Number(m.quota) > 0) && html`<p class="muted">Quota used: <${Fill} members=${members} /></p>`}</div>`;
+    ${members.some((m) => Number(m.quota) > 0) && html`<p class="muted">Quota used: <${Fill} members=${members} /></p>`}
+    ${problem && html`<div class="brief" tabindex="0" role="group" aria-label="Advice">
+      <${Advice} status=${status} /></div>`}</div>`;
 }

@@ -1,5 +1,5 @@
 // Arranges the history of keys on a grid, with a row for each key and a column for each revision.
-import { decode, show } from "../bytes.js";
+import { decode, show, wholeCharacters } from "../bytes.js";
 
 const mostColumns = 160;
 const contiguous = 40; // a range of at most this many revisions has a column for each, even for those without a change in the grid
@@ -11,10 +11,17 @@ export function parse(response) {
     return {
       id: row.key, key, name: show(key, 200), changes: (row.changes || []).map((c) => ({
         id: `${row.key}@${c.revision}.${c.sub || 0}`, key, revision: Number(c.revision), deletion: Boolean(c.deletion), created: Number(c.create_revision || 0),
-        version: Number(c.version || 0), lease: c.lease || "", value: decode(c.value), bytes: Number(c.value_bytes || 0), removedBy: Number(c.removed_by || 0),
+        version: Number(c.version || 0), lease: c.lease || "", value: valueOf(c), bytes: Number(c.value_bytes || 0),
+        removedBy: Number(c.removed_by || 0),
       })),
     };
   });
+}
+
+/** @type {(change: { value?: string, value_bytes?: string }) => Uint8Array} returns the value, or its start */
+function valueOf({ value, value_bytes: bytes }) {
+  const start = decode(value);
+  return start.length < Number(bytes) ? wholeCharacters(start) : start;
 }
 
 // columnsOf returns the columns of the grid, oldest first. A column is either { revision }, or { skipped } for a number of revisions that

@@ -3,8 +3,6 @@ package console
 import (
 	"testing"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -14,10 +12,7 @@ import (
 func TestMemberServesConsole(t *testing.T) {
 	members := proc.Start(t, proc.Build(t, "upkeep"), 1, "--enable-console", "--unsafe-no-fsync")
 	client := members.Client()
-	ctx := t.Context()
-	if _, err := client.Put(ctx, "secret", "x"); err != nil {
-		t.Fatal(err)
-	}
+	mustPut(t, client, "secret", "x")
 	page := browser.Start(t, members.Members[0].ClientURL)
 	page.Size(1280, 800, true)
 	page.Open("/console/")
@@ -32,32 +27,10 @@ func TestMemberServesConsole(t *testing.T) {
 		t.Error("the console of a member offers to kill processes")
 	}
 
-	for _, step := range []func() error{
-		func() error { _, err := client.UserAdd(ctx, "root", "p"); return err },
-		func() error { _, err := client.UserGrantRole(ctx, "root", "root"); return err },
-		func() error { _, err := client.UserAdd(ctx, "reader", "q"); return err },
-		func() error { _, err := client.RoleAdd(ctx, "some"); return err },
-		func() error {
-			_, err := client.RoleGrantPermission(ctx, "some", "open", "opeo", clientv3.PermissionType(clientv3.PermReadWrite))
-			return err
-		},
-		func() error { _, err := client.UserGrantRole(ctx, "reader", "some"); return err },
-		func() error { _, err := client.AuthEnable(ctx); return err },
-	} {
-		if err := step(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	login := func(name, password string) {
-		page.See("Authentication is on")
-		page.Fill("input[name=name]", name)
-		page.Press("Tab")
-		page.Type(password)
-		page.Press("Enter")
-	}
-	login("root", "wrong")
+	enableAuth(t, client)
+	submitLogin(page, "root", "wrong")
 	page.See("authentication failed")
-	login("root", "p")
+	logIn(page, "root", "p")
 	page.See("m0 is the only voter")
 	page.Click("nav a", "History")
 	page.See("secret")
@@ -66,8 +39,8 @@ func TestMemberServesConsole(t *testing.T) {
 	page.Fill(".panel input[name=key]", "open/a")
 	page.Press("Tab", "Tab", "Enter")
 	command(page, "put open/a")
-	page.Click("header button", "Log out root")
-	login("reader", "q")
+	logOut(page)
+	logIn(page, "reader", "q")
 	page.See("No permission to see the history of keys")
 	page.Fill("input[type=search]", "open")
 	page.Wait("the reader's key", `document.querySelector(".names")?.textContent.includes("open/a")`)
@@ -92,6 +65,6 @@ func TestFollowerServesConsole(t *testing.T) {
 		`/pauses for 10 s|has to wait/.test(document.querySelector(".progress")?.innerText)`)
 	page.Click("nav a", "Replication")
 	members.Without(follower).Kill()
-	page.See("Only 1 of 3 voters can reach each other")
+	page.See("is unknown, and so is whether the cluster can commit entries") // they might only be out of its reach
 	page.See("not connected")
 }

@@ -16,6 +16,16 @@ func fill(page *browser.Page) {
 	}
 }
 
+// recoverByHand takes the three steps in the view File. Once the history is deleted, the view recommends the others.
+func recoverByHand(page *browser.Page) {
+	page.Click(".steps button", "Compact")
+	command(page, "compact")
+	page.Click(".steps .next button", "Defragment")
+	command(page, "ctl defrag --cluster")
+	page.Click(".steps .next button", "Disarm")
+	command(page, "alarm disarm")
+}
+
 // missAnswers lets the page get no answers from the leader for a moment, as on a busy machine. The view must keep its member and its state.
 func missAnswers(page *browser.Page) {
 	page.Eval(`void (() => {
@@ -48,12 +58,7 @@ func TestFull(t *testing.T) {
 		t.Error("the chart shows the first start of a member as a restart")
 	}
 	missAnswers(page)
-	for _, step := range [][2]string{
-		{"Compact", "compact"}, {"Defragment", "ctl defrag --cluster"}, {"Disarm", "alarm disarm"},
-	} {
-		page.Click(".steps .next button", step[0])
-		command(page, step[1])
-	}
+	recoverByHand(page)
 	page.Wait("a smaller file in the chart", `/^The file of m\d has (1\.\d MiB|\d+ KiB)/.test(
 		document.querySelector(".chart .reading").textContent)`)
 	page.Click(".block button", "Put 1 MiB")
@@ -65,7 +70,8 @@ func TestFull(t *testing.T) {
 	page.See("is refused until the alarm is disarmed")
 	page.Click(".history button", "Show how to recover")
 	page.See("so all members refuse writes")
-	page.Wait("the state of the full member", `[...document.querySelectorAll("td")].some((c) => c.textContent === "▲ full")`)
+	page.Wait("the state of the full member",
+		`[...document.querySelectorAll("td")].some((c) => c.textContent === "▲ NOSPACE")`)
 	page.Focus(".problem button")
 	page.Press("Enter")
 	command(page, "maintenance run recover")

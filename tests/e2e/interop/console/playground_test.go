@@ -48,6 +48,7 @@ func TestPlayground(t *testing.T) {
 		{"typing ahead", typeAhead},
 		{"picture", followTerminal},
 		{"sandbox", sandbox},
+		{"login", logInWithinFrame},
 		{"skipping", skipLab},
 		{"chapters", finishChapters},
 		{"scene", func(p tab) { tryScene(p, site) }},

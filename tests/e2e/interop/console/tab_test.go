@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
-var screensDir = flag.String("screens", "", "save the screens of the playground in this directory, wide and narrow")
+var screensDir = flag.String("screens", "", "save screens of the console and the playground in this directory")
 
 const sitePath = "/some/path/"
 

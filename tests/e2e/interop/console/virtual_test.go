@@ -13,11 +13,17 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
+// startInVirtualTime is like startLocal, with --virtual.
+func startInVirtualTime(t *testing.T, flags ...string) (origin, path string) {
+	t.Helper()
+	port := ports.FreeWith(t, 10, 20)
+	return start(t, append([]string{"local", "--virtual", "--base-port", strconv.Itoa(port), "--"}, flags...)...)
+}
+
 // startVirtual runs `upkeep local --virtual` with the given flags for its members, and opens the view Replication.
 func startVirtual(t *testing.T, flags ...string) *browser.Page {
 	t.Helper()
-	port := ports.FreeWith(t, 10, 20)
-	origin, path := start(t, append([]string{"local", "--virtual", "--base-port", strconv.Itoa(port), "--"}, flags...)...)
+	origin, path := startInVirtualTime(t, flags...)
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
@@ -77,6 +83,14 @@ func TestTime(t *testing.T) {
 	page.Press("Home")
 	page.Wait("the log before the put", `![...document.querySelectorAll(".entry")].some((e) => e.textContent.includes("greeting"))`)
 
+	alone := openSaved(t, page)
+	alone.Click("button", "Play")
+	alone.Wait("the recorded put", `[...document.querySelectorAll(".entry")].some((e) => e.textContent.includes("greeting"))`)
+}
+
+// openSaved saves the recording as a page, and opens this in another browser.
+func openSaved(t *testing.T, page *browser.Page) *browser.Page {
+	t.Helper()
 	page.Eval(`void (URL.createObjectURL = (blob) => { window.saved = blob.text(); return "data:,"; })`)
 	page.Click("button", "Save as a page")
 	page.Wait("the saved page", "Boolean(window.saved)")
@@ -86,8 +100,25 @@ func TestTime(t *testing.T) {
 	}
 	alone := browser.Start(t, "file://")
 	alone.Open(file)
+	return alone
+}
+
+// The picture of a running cluster skips ahead if it is far behind. That of a saved recording must not.
+func TestLongRecordingPlaysFromStart(t *testing.T) {
+	page := startVirtual(t)
+	control(page, "advance 43s")
+	const slider = `.player input[type="range"]`
+	page.Wait("a long recording", `(({ min, max }) => max - min > 43000)(document.querySelector('`+slider+`'))`)
+	alone := openSaved(t, page)
+	alone.Move()
+	alone.Focus(slider)
+	alone.Press("Home")
+	alone.Eval(`window.times = []; void new MutationObserver(([{ target }]) => times.push(target.value - target.min))
+		.observe(document.querySelector('` + slider + `'), { attributeFilter: ["aria-valuetext"] })`)
 	alone.Click("button", "Play")
-	alone.Wait("the recorded put", `[...document.querySelectorAll(".entry")].some((e) => e.textContent.includes("greeting"))`)
+	if first := alone.Wait("a later moment", "times.find((ms) => ms > 1)").(float64); first > 10000 {
+		t.Errorf("the picture has jumped to %v ms", first)
+	}
 }
 
 // TestTimeRunsWithoutPage stops time on the page, and then reloads or leaves the page. The time of the cluster must then continue.

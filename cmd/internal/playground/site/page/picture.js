@@ -36,10 +36,10 @@ export class Picture {
         changed();
       });
       this.show(this.view); // it may have changed while the frame was loading
-      try {
-        sessionStorage.removeItem("upkeep-user"); // the console's token for an earlier cluster
-      } catch { /* without storage, there is no such token */ }
     });
+    try {
+      sessionStorage.removeItem("upkeep-user"); // the console's token for an earlier cluster
+    } catch { /* without storage, there is no such token */ }
   }
 
   /** @param {string} view */
