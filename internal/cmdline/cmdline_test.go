@@ -92,7 +92,8 @@ func FuzzUsersText(f *testing.F) {
 		if back, err := strconv.Unquote(Quote(text)); err != nil || back != text {
 			t.Errorf("%s does not stand for %q", Quote(text), text)
 		}
-		if got := c.Complete(strconv.Quote(text)); !strings.Contains(text, "--user") && strings.Contains(got, "--user") {
+		got := c.Complete(strconv.Quote(text))
+		if !strings.Contains(text, "--user") && strings.Contains(got, "--user") {
 			t.Errorf("text that was quoted with %%q has got the flags: %s", got)
 		}
 	})
@@ -107,7 +108,9 @@ func TestFields(t *testing.T) {
 
 func TestPlainMessage(t *testing.T) {
 	status := func(text string) *upkeeppb.StatusResponse {
-		return &upkeeppb.StatusResponse{WayOut: text, Problems: []string{text}, Next: []*upkeeppb.PlanStep{{Blocked: text}}}
+		return &upkeeppb.StatusResponse{
+			WayOut: text, Problems: []string{text}, Next: []*upkeeppb.PlanStep{{Blocked: text}},
+		}
 	}
 	marked := status(Ctl("alarm list"))
 	if got := PlainMessage(marked); !proto.Equal(got, status("`upkeepctl alarm list`")) {

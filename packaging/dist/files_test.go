@@ -57,7 +57,8 @@ func TestBootDoesNotWait(t *testing.T) {
 		"[Service]\nExecStart=/bin/true\n"
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"upkeep.service":    strings.Replace(packaged(t, "service/upkeep.service"), "/usr/bin/upkeep ", "/bin/true ", 1),
+		"upkeep.service": strings.Replace(packaged(t, "service/upkeep.service"),
+			"/usr/bin/upkeep ", "/bin/true ", 1),
 		"later.service":     later,
 		"multi-user.target": "[Unit]\nWants=upkeep.service later.service\n",
 	} {

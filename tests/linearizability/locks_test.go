@@ -31,7 +31,8 @@ func competeForLock(t *testing.T, options ...cluster.Option) (history *lin.Histo
 				LateHeaders: len(options) > 0,
 			})
 		}
-		run, err := lin.StartLoad(lin.NewRecorder(seed), seed, endpoints, lin.Load{Lockers: 3, Timeout: 2 * time.Second})
+		load := lin.Load{Lockers: 3, Timeout: 2 * time.Second}
+		run, err := lin.StartLoad(lin.NewRecorder(seed), seed, endpoints, load)
 		if err != nil {
 			t.Fatal(err)
 		}

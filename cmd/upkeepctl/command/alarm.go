@@ -62,7 +62,8 @@ func (a *app) warnOfFullMembers(ctx context.Context, client *clientv3.Client) {
 	for _, f := range status.GetMembers() { // none after an error
 		if f.Quota > 0 && f.File >= f.Quota {
 			fmt.Fprintf(a.err, "Warning: %s is still over its quota, with %d of %d bytes, so the alarm NOSPACE will "+
-				"return. Run %s\n", maintenance.NameOf(f), f.File, f.Quota, cmdline.Ctl("maintenance run recover --follow"))
+				"return. Run %s\n", maintenance.NameOf(f), f.File, f.Quota,
+				cmdline.Ctl("maintenance run recover --follow"))
 		}
 	}
 }

@@ -39,7 +39,8 @@ func TestCommandsInMessages(t *testing.T) {
 					t.Errorf("%v: %s: %s", at, command, problem)
 				}
 			}
-			lacksMark := strings.Contains(cmdline.Connection{"--cert=c"}.Complete(text), "without your connection flags")
+			completed := cmdline.Connection{"--cert=c"}.Complete(text)
+			lacksMark := strings.Contains(completed, "without your connection flags")
 			if lacksMark && !logged && !onlyLogged.MatchString(filepath.ToSlash(at.Filename)) {
 				t.Errorf("%v: build the command with cmdline.Ctl, which marks it: %s", at, text)
 			}

@@ -251,7 +251,8 @@ func TestMarksStayHidden(t *testing.T) {
 		}
 		_, err = m.UpkeepClient().Run(t.Context(), &upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
 		for _, text := range append(texts, fmt.Sprint(err)) {
-			if !printedCommand.MatchString(text) || cmdline.Plain(text) != text || strings.Contains(text, "without your") {
+			if !printedCommand.MatchString(text) || cmdline.Plain(text) != text ||
+				strings.Contains(text, "without your") {
 				t.Errorf("%q", text)
 			}
 		}

@@ -97,7 +97,8 @@ func TestRestoreKeepsTheRetention(t *testing.T) {
 		runAt(t, c, policySet+"--retention 1m")
 		m := c.Leader()
 		m.Snapshot(file)
-		_, notes := runAt(t, c, fmt.Sprintf("snapshot restore %s --data-dir %s --name %s --initial-cluster %[3]s=%[4]s "+
+		_, notes := runAt(t, c, fmt.Sprintf("snapshot restore %s --data-dir %s --name %s "+
+			"--initial-cluster %[3]s=%[4]s "+
 			"--initial-advertise-peer-urls %[4]s", file, dir, m.Name, m.PeerURL()))
 		if strings.Contains(notes, "retention") {
 			t.Errorf("the restore says: %s", notes)

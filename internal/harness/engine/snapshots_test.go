@@ -137,7 +137,8 @@ func TestPersonListsSnapshotsAndNamesFiles(t *testing.T) {
 		{"snapshot", "list", true, `saved the snapshot "list"`},
 		{"snapshot", "./own.db", true, `saved the snapshot "\./own\.db"$`},
 	} {
-		said, err := c.Do(t.Context(), verbs.Command{Verb: step.verb, Name: step.name, Dir: dir, FromProgram: step.program})
+		command := verbs.Command{Verb: step.verb, Name: step.name, Dir: dir, FromProgram: step.program}
+		said, err := c.Do(t.Context(), command)
 		if err != nil || !regexp.MustCompile(step.want).MatchString(said) {
 			t.Errorf("%+v: %q, %v", step, said, err)
 		}

@@ -129,7 +129,8 @@ func (u *RootUser) DialOptions() []grpc.DialOption {
 			return err
 		}
 		token.Store(&fresh)
-		if err = invoke(withToken(ctx), method, request, reply, conn, o...); isDenied(err) { // an offered user is not root
+		err = invoke(withToken(ctx), method, request, reply, conn, o...)
+		if isDenied(err) { // an offered user is not root
 			return u.refuse()
 		}
 		return err

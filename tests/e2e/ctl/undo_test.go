@@ -183,8 +183,10 @@ func TestDiffOfRevisionsEqualsThatOfTheirSnapshots(t *testing.T) {
 		for _, from := range states {
 			for _, to := range states {
 				want := differences(from.keys, to.keys)
-				if code, got := m.ctl("diff", from.revision, to.revision, "--keys-only"); got != want || code != min(len(want), 1) {
-					t.Fatalf("diff %s %s has the exit code %d, and prints\n%s\nwant\n%s", from.revision, to.revision, code, got, want)
+				code, got := m.ctl("diff", from.revision, to.revision, "--keys-only")
+				if got != want || code != min(len(want), 1) {
+					t.Fatalf("diff %s %s has the exit code %d, and prints\n%s\nwant\n%s",
+						from.revision, to.revision, code, got, want)
 				}
 				prefix := []string{"", "2"}[m.random.IntN(2)]
 				_, want = m.ctl("diff", from.revision, to.revision, "-w", "json", "--prefix", prefix)

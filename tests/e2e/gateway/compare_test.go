@@ -346,7 +346,8 @@ func TestBrowsers(t *testing.T) {
 	t.Parallel()
 	var table []request
 	for _, path := range []string{"/version", "/health", "/v3/nothing", "/nothing"} {
-		for _, origin := range []string{"", "http://a.example:80", "http://A.example:80", "https://b.example:8443", "null"} {
+		origins := []string{"", "http://a.example:80", "http://A.example:80", "https://b.example:8443", "null"}
+		for _, origin := range origins {
 			table = append(table, get(path, "Origin: "+origin), request{method: "OPTIONS", path: path, headers: []string{"Origin: " + origin}})
 		}
 	}

@@ -152,7 +152,8 @@ func (p *pod) runOnce() bool {
 	if err == nil {
 		p.plane.space.Inside(func() { out, err = cmd.CombinedOutput() })
 	}
-	status := fmt.Appendf(nil, `{"status": {"phase": %q}}`, map[bool]string{true: "Succeeded", false: "Failed"}[err == nil])
+	phase := map[bool]string{true: "Succeeded", false: "Failed"}[err == nil]
+	status := fmt.Appendf(nil, `{"status": {"phase": %q}}`, phase)
 	return os.WriteFile(p.log(), out, 0o600) == nil &&
 		p.plane.call(p.plane.ctx, http.MethodPatch, p.path()+"/status", status, nil) == nil
 }

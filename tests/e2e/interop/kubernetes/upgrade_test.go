@@ -20,7 +20,8 @@ func chartWith(t *testing.T, installed string) string {
 		"_lookup.tpl": fmt.Sprintf(`{{ define "upkeep.installed" }}{{ fromYaml %q | toJson }}{{ end }}
 			{{ define "upkeep.installedService" }}{{ (fromYaml %[1]q).service | default dict | toJson }}{{ end }}`,
 			installed),
-		"notes.yaml": `{kind: ConfigMap, data: {notes: {{ include (print .Template.BasePath "/NOTES.txt") . | quote }} }}`,
+		"notes.yaml": `{kind: ConfigMap, data: {notes: ` +
+			`{{ include (print .Template.BasePath "/NOTES.txt") . | quote }} }}`,
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, "templates", name), []byte(text), 0o600))
 	}
@@ -30,14 +31,17 @@ func chartWith(t *testing.T, installed string) string {
 // TestUpgrades renders the chart for a StatefulSet that exists already, and for OpenShift.
 func TestUpgrades(t *testing.T) {
 	const (
-		claims  = "volumeClaimTemplates: [{spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Gi}}}}]"
-		scaled  = "{metadata: {annotations: {upkeep/replica-count: '3'}}, spec: {replicas: 5, " + claims + "}}"
-		users   = "{spec: {replicas: 3, template: {spec: {containers: [{env: [{name: UPKEEP_USERS_FILE}]}]}}, " + claims + "}}"
+		claims = "volumeClaimTemplates: [{spec: {accessModes: [ReadWriteOnce], " +
+			"resources: {requests: {storage: 8Gi}}}}]"
+		scaled = "{metadata: {annotations: {upkeep/replica-count: '3'}}, spec: {replicas: 5, " + claims + "}}"
+		users  = "{spec: {replicas: 3, template: {spec: {containers: [{env: [{name: UPKEEP_USERS_FILE}]}]}}, " +
+			claims + "}}"
 		fixed   = "spec: {replicas: 3, template: {spec: {securityContext: {runAsUser: 1001}}}, " + claims + "}"
 		open    = "service: {metadata: {name: a}}"
 		closed  = "service: {metadata: {annotations: {upkeep/clients: restricted}}}"
-		serving = "{status: {readyReplicas: 2}, spec: {template: {spec: {containers: [{name: upkeep}]}}, " + claims + "}}"
-		adapt   = "global: {compatibility: {openshift: {adaptSecurityContext: %s}}}"
+		serving = "{status: {readyReplicas: 2}, spec: {template: {spec: {containers: [{name: upkeep}]}}, " +
+			claims + "}}"
+		adapt = "global: {compatibility: {openshift: {adaptSecurityContext: %s}}}"
 	)
 	changed := func(from, to string) string { return strings.Replace(scaled, from, to, 1) }
 	for _, c := range []struct {
@@ -63,10 +67,12 @@ func TestUpgrades(t *testing.T) {
 		{why: "there were no passwords", installed: scaled, lacks: "auth disable"},
 
 		{why: "clients would be cut off", installed: open, refused: true, contains: "set auth.rbac.create to true"},
-		{why: "clients stay", installed: open, values: "auth: {rbac: {create: false}}", contains: "http://0.0.0.0:2379"},
+		{why: "clients stay", installed: open, values: "auth: {rbac: {create: false}}",
+			contains: "http://0.0.0.0:2379"},
 		{why: "clients get passwords", installed: open, values: "auth: {rbac: {create: true}}", lacks: "0.0.0.0:2379"},
 		{why: "labels admit clients", installed: open, values: "networkPolicy: {allowExternal: false}"},
-		{why: "labels without a policy", installed: open, values: "networkPolicy: {allowExternal: false, enabled: false}",
+		{why: "labels without a policy", installed: open,
+			values:  "networkPolicy: {allowExternal: false, enabled: false}",
 			refused: true},
 		{why: "there were no clients", installed: closed, contains: "serves only its own pods", lacks: "0.0.0.0:2379"},
 		{why: "no password in a command", installed: "{}", values: "auth: {rbac: {create: true}}",
