@@ -40,10 +40,11 @@ const target = (client = {}) => (client.endpoints || Array.isArray(client) || ty
 class Cluster extends Verbs {
   #child;
   #control;
+  #closed = false;
 
   static async start(flags = [], { like } = {}) {
     const command = program();
-    const child = spawn(command, ['local', '--virtual', '--json', '--clock=0', '--end-with-parent', ...withLike(flags, like)], {
+    const child = spawn(command, ['local', '--virtual', '--json', '--end-with-parent', ...withLike(flags, like)], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     const line = await new Promise((resolve, reject) => {
@@ -69,16 +70,20 @@ class Cluster extends Verbs {
 
   /** @param {{ check?: boolean }} [options] */
   async close({ check = true } = {}) {
-    if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
+    const mustCheck = check && !this.#closed;
+    this.#closed = true;
     this.#child.ref();
-    const exited = once(this.#child, 'exit');
+    const exited = this.#child.exitCode === null && this.#child.signalCode === null && once(this.#child, 'exit');
     try {
-      if (check && !this.#child.stdin.destroyed) await this.send('check/after-cleanup');
+      if (mustCheck) await this.send('check/after-cleanup');
     } finally {
       this.#child.stdin.destroy();
       await exited;
     }
   }
+
+  /** @returns {boolean} */
+  get closed() { return this.#closed; }
 
   async client(name, options) { return (await this.send('client', { ...options, name })).split(','); }
   async crash(client) { return this.send('crash', target(client)); }

@@ -39,7 +39,7 @@ export interface Status {
   members: MemberStatus[];
 }
 
-/** A cluster of three members whose clock stands still. It ends with close, or with this process. */
+/** A cluster of three members whose clock runs like real time. It ends with close, or with this process. */
 export class Cluster extends Verbs {
   private constructor();
   /** Starts a cluster. flags are further flags of `upkeep local`, such as '--members=5'. */
@@ -48,6 +48,8 @@ export class Cluster extends Verbs {
   readonly sharedEndpoints: string[];
   /** With --tls, the paths of the files for clients. */
   readonly tls?: { ca: string; cert: string; key: string };
+  /** Whether close has been called. */
+  readonly closed: boolean;
   /** Ends the cluster, and deletes its data. Unless check is false, it rejects if an expect or a fail was not met. */
   close(options?: { check?: boolean }): Promise<void>;
   /**

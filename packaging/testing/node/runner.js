@@ -16,7 +16,7 @@ async function take(flags) {
   try {
     await found.cluster.reset();
     return found.cluster;
-  } catch { // the last test has closed the cluster
+  } catch { // its process has ended
     await found.cluster.close({ check: false });
     return Cluster.start(flags);
   }
@@ -63,21 +63,40 @@ function skip(context, reason) {
   context.skip(reason);
 }
 
+/**
+ * Returns the subtests that the context of node:test starts from here on. A test need not await them.
+ * @param {{ test?: (...args: unknown[]) => unknown } | undefined} context
+ * @returns {unknown[]}
+ */
+function collectSubtests(context) {
+  /** @type {unknown[]} */ const started = [];
+  if (typeof context?.test !== 'function') return started;
+  const start = context.test.bind(context);
+  context.test = (...args) => {
+    const subtest = start(...args);
+    started.push(subtest);
+    return subtest;
+  };
+  return started;
+}
+
 function withCluster(body, { flags: further = [], like } = {}) {
   const flags = withLike(further, like);
   // The function declares no parameter, because Jest would then wait for a callback.
   return async (...args) => {
     const name = testName(args[0]);
     const cluster = await take(flags);
+    const subtests = collectSubtests(args[0]);
     try {
       await body(cluster, ...args);
-      await cluster.check();
+      for (const subtest of subtests) await subtest;
+      if (!cluster.closed) await cluster.check(); // close has its own check
     } catch (thrown) {
       if (thrown instanceof UnsupportedError) return skip(args[0], thrown.message);
       if (thrown?.code === 'VITEST_PENDING') throw thrown; // the test has skipped itself
       throw withTimeline(thrown, await cluster.timeline(name).catch(err => `There is no timeline: ${err.message}`));
     } finally {
-      await giveBack(flags, cluster);
+      if (!cluster.closed) await giveBack(flags, cluster);
     }
   };
 }

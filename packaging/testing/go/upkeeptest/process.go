@@ -82,7 +82,7 @@ func (p *process) start(flags []string) (err error) {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(program, append([]string{"local", "--virtual", "--json", "--clock=0", "--end-with-parent"}, flags...)...)
+	cmd := exec.Command(program, append([]string{"local", "--virtual", "--json", "--end-with-parent"}, flags...)...)
 	cmd.Stderr = os.Stderr
 	p.cmd = cmd
 	if p.input, err = cmd.StdinPipe(); err != nil {

@@ -38,7 +38,7 @@ def _program() -> str:
 
 
 class Cluster(Verbs):
-    """A cluster of three members whose clock stands still. It ends with close, or with this process.
+    """A cluster of three members whose clock runs like real time. It ends with close, or with this process.
 
     flags are further flags of `upkeep local`, such as "--members=5". With like="etcd", the members behave like etcd where it is harder on
     clients. If the environment variable UPKEEP_ETCD names a program, the members are processes of it, and run in real time.
@@ -47,7 +47,11 @@ class Cluster(Verbs):
     def __init__(self, *flags: str, like: Literal["etcd"] | None = None) -> None:
         if like:
             flags = (f"--like={like}", *flags)
-        command = [_program(), "local", "--virtual", "--json", "--clock=0", "--end-with-parent", *flags]
+        self._flags = flags
+        self._launch()
+
+    def _launch(self) -> None:
+        command = [_program(), "local", "--virtual", "--json", "--end-with-parent", *self._flags]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self._process.stdout
         with self._process.stdout as output:
@@ -62,6 +66,19 @@ class Cluster(Verbs):
         self.tls: dict[str, str] | None = addresses.get("tls")
         """With --tls, the paths of the files "ca", "cert" and "key"."""
 
+    @property
+    def _closed(self) -> bool:
+        assert self._process.stdin
+        return self._process.stdin.closed
+
+    def _renew(self) -> None:
+        """Give the next test an empty cluster, even if the last one has closed it."""
+        try:
+            self.reset()
+        except UpkeepError:
+            self.close(check=False)
+            self._launch()
+
     def __enter__(self) -> Cluster:
         return self
 
@@ -72,7 +89,7 @@ class Cluster(Verbs):
         """End the cluster, and delete its data. With check, raise UpkeepError if an expect or a fail was not met."""
         assert self._process.stdin
         try:
-            if check and not self._process.stdin.closed:
+            if check and not self._closed:
                 self._send("check/after-cleanup")
         finally:
             self._process.stdin.close()
@@ -125,6 +142,8 @@ class Cluster(Verbs):
 
     def _request(self, method: str, path: str) -> dict[str, Any]:
         __tracebackhide__ = True  # pytest shows the line of the test instead
+        if self._closed:  # another process may have its port
+            raise UpkeepError("the cluster is closed")
         connection = http.client.HTTPConnection(self._control.netloc)  # unlike urllib, it uses no proxy
         try:
             connection.request(method, self._control.path + path)

@@ -42,7 +42,7 @@ func TestPasses(t *testing.T) {
 	etcd := upkeeptest.Start(t, upkeeptest.LikeEtcd)
 	before := etcd.Status()
 	etcd.Advance(2 * time.Minute)
-	if passed := etcd.Status().Time.Sub(before.Time); passed.Round(time.Second) != 2*time.Minute {
+	if passed := etcd.Status().Time.Sub(before.Time); passed < 2*time.Minute {
 		t.Errorf("%v passed", passed)
 	}
 	etcd.Defrag(upkeeptest.By(time.Second)) // needs LikeEtcd

@@ -31,7 +31,7 @@ def test_passes(etcd):
     assert [m["state"] for m in etcd.status()["members"]] == ["serving"] * 3
     before = now()
     etcd.advance(timedelta(minutes=2))
-    assert (now() - before).seconds in (120, 121)
+    assert now() - before >= timedelta(minutes=2)
     etcd.defrag(1, by="1s")  # needs like_etcd
     with pytest.raises(UpkeepError, match="there is no member 7"):
         etcd.slow_disk(7, "1s")

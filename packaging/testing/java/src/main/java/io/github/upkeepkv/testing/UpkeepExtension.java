@@ -77,7 +77,8 @@ public final class UpkeepExtension
   @Override
   public void afterTestExecution(ExtensionContext context) {
     Lent lent = context.getStore(NAMESPACE).get(Lent.class, Lent.class);
-    if (lent != null && context.getExecutionException().isEmpty()) {
+    // A cluster that the test has closed has had its check.
+    if (lent != null && !lent.cluster().isClosed() && context.getExecutionException().isEmpty()) {
       lent.cluster().check();
     }
   }
