@@ -5,10 +5,13 @@ import (
 	"slices"
 	"sync"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
-// Members finds elections and ended leases in the events and the logs of the members.
+// Members finds elections, ended leases and applied writes in the events and the logs of the members.
 type Members struct {
 	Timeline *Timeline
 	// Revoked is called whenever a member has applied the revocation of a lease.
@@ -34,13 +37,13 @@ func (c *Members) setLocked(name string, m *memberChronicle) {
 
 type memberChronicle struct {
 	role string
-	// revokes are the revocations in the member's log that it has not applied yet.
-	revokes []revocation
+	// pending are the commands of interest in the member's log that it has not applied yet.
+	pending []pendingCommand
 }
 
-type revocation struct {
-	index uint64
-	lease int64
+type pendingCommand struct {
+	index   uint64
+	applied func()
 }
 
 // Event adds an event of a member to the timeline, if it matters to a test.
@@ -68,26 +71,46 @@ func (c *Members) Event(name string, e raftnode.Event) {
 			c.Timeline.News.resigned(name)
 		}
 		m.role = e.Standing.Role
+	case raftnode.Proposed:
+		for _, command := range commandsOf(e.Entries[0]) {
+			c.Timeline.noteProposal(name, command)
+		}
 	case raftnode.Replaced, raftnode.Appended:
-		m.revokes = slices.DeleteFunc(m.revokes, func(r revocation) bool {
-			return e.Kind == raftnode.Replaced || r.index >= e.Entries[0].GetIndex()
+		m.pending = slices.DeleteFunc(m.pending, func(p pendingCommand) bool {
+			return e.Kind == raftnode.Replaced || p.index >= e.Entries[0].GetIndex()
 		})
 		for _, entry := range e.Entries {
-			if raftnode.ChangesMembership(entry) {
-				continue
-			}
-			commands, _ := raftnode.Commands(entry) // an entry that cannot be decoded revokes nothing
-			for _, command := range commands {
-				if command.LeaseRevoke != nil {
-					m.revokes = append(m.revokes, revocation{entry.GetIndex(), command.LeaseRevoke.ID})
+			for _, command := range commandsOf(entry) {
+				if applied := c.whenApplied(command); applied != nil {
+					m.pending = append(m.pending, pendingCommand{entry.GetIndex(), applied})
 				}
 			}
 		}
 	case raftnode.Applied:
-		for ; len(m.revokes) > 0 && m.revokes[0].index <= e.Index; m.revokes = m.revokes[1:] {
-			c.Revoked(m.revokes[0].lease)
+		for ; len(m.pending) > 0 && m.pending[0].index <= e.Index; m.pending = m.pending[1:] {
+			m.pending[0].applied()
 		}
 	}
+}
+
+func commandsOf(entry *raftpb.Entry) []*pb.InternalRaftRequest {
+	if raftnode.ChangesMembership(entry) {
+		return nil
+	}
+	commands, _ := raftnode.Commands(entry) // an entry that cannot be decoded has no effect
+	return commands
+}
+
+// whenApplied returns the function to call once a command is applied, or nil if the command is of no interest.
+func (c *Members) whenApplied(command *pb.InternalRaftRequest) func() {
+	id := command.GetHeader().GetID()
+	switch revoke := command.LeaseRevoke; {
+	case revoke != nil:
+		return func() { c.Revoked(revoke.ID) }
+	case c.Timeline.follows(id):
+		return func() { c.Timeline.noteApplied(id) }
+	}
+	return nil
 }
 
 // leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the

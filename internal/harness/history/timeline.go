@@ -22,6 +22,8 @@ type Timeline struct {
 	begin   time.Time
 	moments []*moment
 	omitted int
+	// proposed has the writes that may still be applied, by the IDs of their commands; see writes.go.
+	proposed map[uint64]*moment
 }
 
 // moment is one line of the timeline.
@@ -41,6 +43,12 @@ type moment struct {
 	// wrote is set for a prompt and successful write. folded counts the writes before it that have lost their lines.
 	wrote  bool
 	folded int
+	// member has received the request, and has proposed it as the command with this ID, unless the ID is 0.
+	member  string
+	command uint64
+	// inDoubt is set if the answer does not say whether the write was applied. applied is zero until it was.
+	inDoubt bool
+	applied time.Time
 }
 
 // keptMoments is the maximum number of lines in the timeline.
@@ -60,7 +68,7 @@ const (
 func (t *Timeline) Clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.begin, t.moments, t.omitted = time.Now(), nil, 0
+	t.begin, t.moments, t.omitted, t.proposed = time.Now(), nil, 0, nil
 }
 
 // Note adds an event.
@@ -89,28 +97,44 @@ func (t *Timeline) report(member, what string) {
 
 // Ask adds a request or a command, and returns the function that adds its answer.
 func (t *Timeline) Ask(who, what string) (answered func(answer string)) {
-	done := t.Request(who, what)
-	return func(answer string) { done(answer, false) }
+	done := t.RequestTo("", who, what)
+	return func(answer string) { done(Answer{Text: answer}) }
 }
 
-// Request is like Ask. Its caller also says whether the request has written keys without a fault.
-func (t *Timeline) Request(who, what string) (answered func(answer string, wrote bool)) {
-	m := &moment{who: who, what: what, routine: who != ByTest, open: true}
+// Answer is the outcome of a request.
+type Answer struct {
+	Text string
+	// Wrote is set if the request has written keys without a fault.
+	Wrote bool
+	// InDoubt is set for an error such as a timeout, after which a write may still be applied.
+	InDoubt bool
+}
+
+// RequestTo is like Ask, for a request to a member.
+func (t *Timeline) RequestTo(member, who, what string) (answered func(Answer)) {
+	m := &moment{who: who, what: what, routine: who != ByTest, open: true, member: member}
 	t.add(m)
-	return func(answer string, wrote bool) {
+	return func(answer Answer) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		m.open, m.answer, m.took = false, answer, time.Since(m.at)
-		if n := len(t.moments); n > 1 && t.moments[n-1] == m {
-			if before := t.moments[n-2]; m.routine && !before.open && before.who == who && before.what == what && before.answer == answer {
-				before.times++
-				t.moments = t.moments[:n-1]
-			}
+		m.open, m.answer, m.took = false, answer.Text, time.Since(m.at)
+		if m.inDoubt = answer.InDoubt && m.command != 0; !m.inDoubt {
+			delete(t.proposed, m.command)
 		}
-		if m.wrote = wrote && m.took < slowWrite; m.wrote {
+		if n := len(t.moments); n > 1 && t.moments[n-1] == m && m.repeats(t.moments[n-2]) {
+			t.moments[n-2].times++
+			t.moments = t.moments[:n-1]
+		}
+		if m.wrote = answer.Wrote && m.took < slowWrite; m.wrote {
 			t.foldLocked()
 		}
 	}
+}
+
+// repeats reports whether a request can share the line of the one before it.
+func (m *moment) repeats(before *moment) bool {
+	return m.routine && !before.open && !m.inDoubt && !before.inDoubt &&
+		before.who == m.who && before.what == m.what && before.answer == m.answer
 }
 
 // foldLocked shortens each long run of writes by one client. Open requests do not end a run, because a client may write
@@ -146,6 +170,7 @@ func (t *Timeline) addLocked(m *moment) {
 	m.at, m.times = time.Now(), 1
 	if len(t.moments) == keptMoments {
 		oldest := max(0, slices.IndexFunc(t.moments[:keptMoments/2], func(m *moment) bool { return m.routine }))
+		delete(t.proposed, t.moments[oldest].command)
 		t.moments = slices.Delete(t.moments, oldest, oldest+1)
 		t.omitted++
 	}
@@ -188,6 +213,9 @@ func (t *Timeline) Text() string {
 			if m.routine && m.took >= time.Millisecond {
 				b.WriteString(", after " + seconds(m.took))
 			}
+		}
+		if m.inDoubt && !m.applied.IsZero() {
+			fmt.Fprintf(&b, " [it was applied, at %s]", seconds(m.applied.Sub(t.begin)))
 		}
 		if m.times > 1 {
 			fmt.Fprintf(&b, " (%d times)", m.times)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -49,6 +50,62 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
+func TestTimelineNamesTheMemberOfAWatcher(t *testing.T) {
+	c, _ := Start(t, Frozen)
+	<-ConnectTo(t, c, 2).Watch(t.Context(), "cfg/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+	Do(t, c, "cut 2")
+	HasLines(t, Do(t, c, "timeline"), `watch prefix cfg/ on m2$`, `cut 2 -> m2 `)
+}
+
+// TestTimelineMarksWritesThatOutliveTheirTimeout lets the same put time out twice. The next leader overwrites the first
+// one. The second one waits for slow disks.
+func TestTimelineMarksWritesThatOutliveTheirTimeout(t *testing.T) {
+	c, _ := Start(t, Frozen)
+	client := ConnectTo(t, c, 1)
+	for _, faults := range [][2]string{
+		{"lead 1,cut 1", "advance 10s,heal,advance 10s"},
+		{"lead 1,slow-disk 1 20s,slow-disk 2 20s,slow-disk 3 20s", "heal,advance 1m"},
+	} {
+		for line := range strings.SplitSeq(faults[0], ",") {
+			Do(t, c, line)
+		}
+		if _, err := client.Put(Request(t), "job", "1"); err == nil {
+			t.Fatalf("the put has succeeded after %s", faults[0])
+		}
+		for line := range strings.SplitSeq(faults[1], ",") {
+			Do(t, c, line)
+		}
+	}
+	if version := Must(client.Get(Request(t), "job")).Kvs[0].Version; version != 1 {
+		t.Fatalf("%d puts were applied", version)
+	}
+	HasLines(t, Do(t, c, "timeline"), `put job=1 -> error: .*, after [\d.]+s$`,
+		`slow-disk 3 .*\n.*put job=1 -> error: .*, after [\d.]+s \[it was applied, at [\d.]+s\]$`)
+}
+
+// TestTimelineBlamesOnlyAFrozenClock waits as long in a test with a running clock as in one that has frozen it.
+func TestTimelineBlamesOnlyAFrozenClock(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
+	running, _ := Start(t, func(s *engine.Settings) { s.Speed = 1 })
+	frozen, _ := Start(t, func(s *engine.Settings) { s.Speed = 1 })
+	Do(t, frozen, "clock 0")
+	blames := func(c *engine.Cluster) bool {
+		text := Must(c.Do(t.Context(), verbs.Command{Verb: "timeline", FromProgram: true}))
+		return strings.Contains(text, "has frozen the clock")
+	}
+	for deadline := time.Now().Add(time.Minute); !blames(frozen); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the timeline does not mention the frozen clock")
+		}
+	}
+	Do(t, frozen, "reset")
+	if blames(running) || blames(frozen) {
+		t.Errorf("the clock is blamed although it runs: %v; in the next test: %v", blames(running), blames(frozen))
+	}
+}
+
 func TestFullTimeline(t *testing.T) {
 	var line history.Timeline
 	line.Note(history.ByTest, "first command")
@@ -60,13 +117,14 @@ func TestFullTimeline(t *testing.T) {
 
 func TestTimelineFoldsWrites(t *testing.T) {
 	var line history.Timeline
+	wrote := history.Answer{Text: "ok", Wrote: true}
 	for i := 0; i < 600; i += 2 { // two at a time, answered in reverse order
-		first, second := line.Request("a", fmt.Sprint("put ", i)), line.Request("a", fmt.Sprint("put ", i+1))
-		second("ok", true)
-		first("ok", true)
+		first := line.RequestTo("m1", "a", fmt.Sprint("put ", i))
+		line.RequestTo("m1", "a", fmt.Sprint("put ", i+1))(wrote)
+		first(wrote)
 	}
-	line.Request("b", "put b")("ok", true)
-	line.Request("a", "put 600")("error", false)
+	line.RequestTo("m1", "b", "put b")(wrote)
+	line.RequestTo("m1", "a", "put 600")(history.Answer{Text: "error"})
 	HasLines(t, line.Text(), `put 0 `, `put 9 .*\n +a +\(589 more writes\)\n.*put 599 `, `put b`, `put 600 -> error$`)
 }
 
