@@ -60,10 +60,14 @@ func (a *app) warnOfFullMembers(ctx context.Context, client *clientv3.Client) {
 	defer cancel()
 	status, _ := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
 	for _, f := range status.GetMembers() { // none after an error
-		if f.Quota > 0 && f.File >= f.Quota {
-			fmt.Fprintf(a.err, "Warning: %s is still over its quota, with %d of %d bytes, so the alarm NOSPACE will "+
-				"return. Run %s\n", maintenance.NameOf(f), f.File, f.Quota,
-				cmdline.Ctl("maintenance run recover --follow"))
+		if f.Quota <= 0 || f.File < f.Quota {
+			continue
 		}
+		remedy := "Run " + cmdline.Ctl("maintenance run recover --follow")
+		if f.InUse <= f.Quota/4*3 { // the history is already compacted
+			remedy = "Each member needs its own defragmentation: run " + cmdline.Ctl("defrag --cluster")
+		}
+		fmt.Fprintf(a.err, "Warning: %s is still over its quota, with %d of %d bytes, so the alarm NOSPACE will "+
+			"return. %s\n", maintenance.NameOf(f), f.File, f.Quota, remedy)
 	}
 }
