@@ -27,6 +27,14 @@ const (
 // LastRevision returns the highest revision of the members, or 0 if none answers.
 func (r *Runner) LastRevision(ctx context.Context) int64 { return r.newest(ctx).Revision }
 
+// IsIntact reports whether all members are connected, and have a leader.
+func (r *Runner) IsIntact(ctx context.Context) bool {
+	status, err := r.Cluster.Status(ctx)
+	return err == nil && !slices.ContainsFunc(status.Members, func(m verbs.MemberStatus) bool {
+		return m.Cut || m.Role == "" || m.Role == "no leader"
+	})
+}
+
 // newest returns the member with the highest revision.
 func (r *Runner) newest(ctx context.Context) verbs.MemberStatus {
 	status, _ := r.Cluster.Status(ctx) // has no members after an error

@@ -42,3 +42,37 @@ func TestLabNoticesEffects(t *testing.T) {
 		})
 	}
 }
+
+func TestTyposAreNotOwnCommands(t *testing.T) {
+	u := openTab(t, "lab/5")
+	for _, typo := range []string{
+		"ectdctl put k 1", "etcdctl gte k", "etcdctl gte k | wc -l", "etcdctl put k 1 --lese=1", "etcdctl compaction",
+		"etcdctl compaction x", "etcdctl alarm lsit", "lease grnt 5", "kil 2", "kill 9", "wait 5x", "write k",
+	} {
+		if out := u.types(typo, ""); u.session.State().Strayed {
+			t.Fatalf("%s counts as a command of the learner's own; it has printed %q", typo, out)
+		}
+	}
+	if u.types("etcdctl compaction 1 | grep nothing", ""); !u.session.State().Strayed {
+		t.Error("a compaction does not count, because its line has failed")
+	}
+}
+
+// TestOwnCompactionOffersToRepeat compacts beyond the revision of a lab, whose own compaction then fails.
+func TestOwnCompactionOffersToRepeat(t *testing.T) {
+	for _, lesson := range []string{"lab/3", "lab/5"} {
+		t.Run(lesson, func(t *testing.T) {
+			u := openTab(t, lesson)
+			for !strings.Contains(u.session.Next(), " compact ") {
+				if err := u.session.Skip(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			u.types("etcdctl del '' --prefix; etcdctl compaction $rev", "compacted revision")
+			u.types(strings.Replace(u.session.Next(), "upkeepctl compact", "etcdctl compaction", 1), "has been compacted")
+			if s := u.session.State(); !s.Steps[s.Step].Disturbed {
+				t.Errorf("there is no offer to repeat: %+v", s.Steps[s.Step])
+			}
+		})
+	}
+}

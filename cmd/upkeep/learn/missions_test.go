@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -24,6 +26,9 @@ const (
 	shrink   = forget + "etcdctl defrag --cluster; etcdctl alarm disarm"
 	clearAll = "etcdctl del '' --prefix; etcdctl put other 1; "
 	restore  = "etcdutl snapshot restore nightly.db --data-dir=new; etcd --data-dir=new"
+
+	restoreInPlace = "stop 1; wipe 1; etcdutl snapshot restore nightly.db --data-dir=$dir1; start 1; "
+	patiently      = "export ETCDCTL_COMMAND_TIMEOUT=1m ETCDCTL_DIAL_TIMEOUT=1m; "
 )
 
 // attempts has wrong attempts for each mission, and solutions that differ from the documented one.
@@ -36,7 +41,6 @@ var attempts = map[string][]attempt{
 	"full": {
 		{"xx!", "etcdctl del '' --prefix; " + shrink},
 		{"x-x", forget + "etcdctl defrag --endpoints=$url1,$url2; etcd --name m3 --quota-backend-bytes=20000000; disarm"},
-		{"xx-", "etcdctl del stock/report; " + shrink + "; etcdctl put stock/report test"},
 		{"xxx", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},
 	},
 	"lagging": {
@@ -69,20 +73,17 @@ var attempts = map[string][]attempt{
 	"restore": {
 		{"-xx", restore + "; etcdctl snapshot save today.db"},
 		{"x!x", "etcdctl snapshot save nightly.db; cp nightly.db today.db"},
-		{"xx-", "etcdctl snapshot save today.db; stop 1; wipe 1; " +
-			"etcdutl snapshot restore nightly.db --data-dir=$dir1; start 1"},
+		{"xx-", "etcdctl snapshot save today.db; " + restoreInPlace},
+		{"xxx", "etcdctl snapshot save today.db; write 19 orders/# 100B; etcdctl put orders/20 honey"},
 		{"xxx", "etcdctl snapshot save today.db; " + restore},
-		{"x-x", "etcdctl snapshot save today.db; write 20 orders/# 100B"},
 	},
 	"returning": {
 		{"x-x", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},
 		{"xx!", "etcdctl del '' --prefix; " + shrink},
-		{"xx-", "etcdctl del '' --prefix; " + shrink + "; write 12 orders/#; write 4 photos/#"},
 		{"xxx", "etcdctl del traces/a --prefix; etcdctl del traces/b --prefix; compact; defrag; disarm"},
 	},
 	"stuck": {
 		{"x-", "etcdctl put packing/next 16"},
-		{"x-", "write 20 packing/done/orders/#; etcdctl put packing/next $rev"},
 		{"x!", "etcdctl del orders/ --prefix; etcdctl del packing/next; " + forget},
 		{"xx", "etcdctl put packing/next $rev; write 20 orders/# 100B"},
 	},
@@ -92,6 +93,46 @@ var attempts = map[string][]attempt{
 		{"xx", "retry 60 etcdctl member remove $id3; wipe 3; retry 60 etcdctl member add m3 --peer-urls=$peer3; " +
 			"start 3 --initial-cluster-state=existing"},
 	},
+}
+
+// forgeries has attempts that fake the evidence of a repair. Each mission needs one.
+var forgeries = map[string][]attempt{
+	"damaged": {{"xx-", "remove 2; add; etcdctl alarm disarm; write 8 prices/# 1KB"}},
+	"full":    {{"xx-", "etcdctl del stock/report; " + shrink + "; etcdctl put stock/report test"}},
+	"lagging": {{"x-", "remove 3; retry 60 etcdctl member add m4 --peer-urls=$peer3"}},
+	"locked": {{"-x", "for key in locks/invoices mail/sender workers/1; do etcdctl del $key; done; " +
+		"etcdctl lease revoke $(etcdctl lease grant 31536000 | cut -d ' ' -f 2)"}},
+	"majority": {{"x-", "stop 1; start 1 --force-new-cluster; etcdctl del orders/ --prefix; write 20 orders/#; " +
+		"etcdctl put orders/20 honey"}},
+	"oversized":   {{"x-", clearAll + shrink + "; write 5 orders/#; etcdctl put orders/6 open"}},
+	"overwritten": {{"!x", forget + "etcdctl put shop/database db-1.example:5432"}},
+	"restore": {
+		{"-xx", restore + "; etcdctl put cleanup done; etcdctl snapshot save today.db"},
+		{"-xx", restore + "; etcdctl put other 1; etcdctl put cleanup done; etcdctl snapshot save today.db"},
+		{"xx-", "etcdctl snapshot save today.db; " + restoreInPlace + "etcdctl put cleanup done"},
+		{"xx-", "etcdctl snapshot save today.db; " + restoreInPlace + "etcdctl put other 1; etcdctl put cleanup done"},
+		{"x-x", "etcdctl snapshot save today.db; write 20 orders/# 100B"},
+	},
+	"returning": {{"xx-", "etcdctl del '' --prefix; " + shrink + "; write 12 orders/#; write 4 photos/#"}},
+	"stuck":     {{"x-", "write 20 packing/done/orders/#; etcdctl put packing/next $rev"}},
+	"wiped":     {{"-x", "remove 3; retry 60 etcdctl member add m3 --peer-urls=$peer3"}},
+}
+
+// followed has what a learner does after each hint of a mission. The last script may leave the repair unfinished.
+var followed = map[string][]string{
+	"damaged":     {"maintenance status", "endpoint hashkv --cluster", "maintenance rebuild m2"},
+	"full":        {"etcdctl put k 1; etcdctl alarm list", forget, "etcdctl defrag --cluster"},
+	"lagging":     {"status", "restart 3", "remove 3"},
+	"locked":      {"etcdctl lease list", "etcdctl del locks/invoices", "etcdctl lease revoke 1"},
+	"majority":    {"etcdctl get orders/ --prefix --keys-only --consistency=s", "status", "stop 1"},
+	"oversized":   {"status", forget, "etcdctl defrag"},
+	"overwritten": {"get shop/database -w fields", "get shop/database --rev=2", "put shop/database db-7"},
+	"restore": {
+		"etcdctl snapshot save today.db", "etcdutl snapshot restore nightly.db --data-dir=restored", "stop 1",
+	},
+	"returning": {forget, "upkeepctl inspect usage", "etcdctl del traces/ --prefix; " + forget},
+	"stuck":     {"etcdctl get packing/next -w fields", "etcdctl put packing/next 16", "etcdctl del packing/next"},
+	"wiped":     {"start 3", "start 3", "start 3 --rebuild-from-peers"},
 }
 
 // withLab calls play with a new cluster in virtual time. It can run in any goroutine.
@@ -119,7 +160,8 @@ func severalAtOnce() (run func(func()), wait func()) {
 	}, all.Wait
 }
 
-// TestMissions checks that no mission solves itself, and that its goals tell solutions from wrong attempts.
+// TestMissions checks that no mission solves itself, and that its goals tell solutions from wrong attempts and
+// from forgeries. It also checks that the program can finish the repair after each hint.
 func TestMissions(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many programs")
@@ -134,8 +176,14 @@ func TestMissions(t *testing.T) {
 			t.Fatal(err)
 		}
 		plays := []func(context.Context, *cluster, *lab.Session) error{solveAsDocumented}
-		for _, a := range attempts[name] {
+		if len(forgeries[name]) == 0 || len(followed[name]) != len(l.Steps[0].Hints) {
+			t.Errorf("%s needs a forgery, and a script for each hint", name)
+		}
+		for _, a := range slices.Concat(attempts[name], forgeries[name]) {
 			plays = append(plays, a.play)
+		}
+		for i := range followed[name] {
+			plays = append(plays, hints(followed[name][:i+1]).solve)
 		}
 		for _, play := range plays {
 			run(func() {
@@ -150,10 +198,28 @@ func TestMissions(t *testing.T) {
 	}
 }
 
+var namesCommand = regexp.MustCompile(`--[a-z]|(upkeepctl|etcdctl|etcdutl) `)
+
+// hints has the scripts for the first hints of a mission.
+type hints []string
+
+func (h hints) solve(ctx context.Context, c *cluster, s *lab.Session) error {
+	for _, script := range h {
+		_, _ = c.Run(ctx, patiently+script) // some commands only show the fault
+	}
+	if err := s.Skip(ctx); err != nil || !s.State().Finished {
+		return fmt.Errorf("after %q and the solution, the goals are %s: %v", h, marksOf(s), err)
+	}
+	return nil
+}
+
 func solveAsDocumented(ctx context.Context, c *cluster, s *lab.Session) error {
 	for range 2 {
 		if err := s.Run(ctx); !errors.Is(err, lab.ErrSick) || strings.Contains(marksOf(s), "!") {
 			return fmt.Errorf("without a repair, the goals are %s: %v", marksOf(s), err)
+		}
+		if goals := lab.GoalList(s.State().Goals); namesCommand.MatchString(goals) {
+			return fmt.Errorf("the goals give the solution away:\n%s", goals)
 		}
 		if _, err := c.Run(ctx, "wait 2m"); err != nil {
 			return err
@@ -166,7 +232,7 @@ func solveAsDocumented(ctx context.Context, c *cluster, s *lab.Session) error {
 }
 
 func (a attempt) play(ctx context.Context, c *cluster, s *lab.Session) error {
-	printed, _ := c.Run(ctx, "export ETCDCTL_COMMAND_TIMEOUT=1m ETCDCTL_DIAL_TIMEOUT=1m; "+a.script) // the goals judge it
+	printed, _ := c.Run(ctx, patiently+a.script) // the goals judge it
 	for solves := strings.Trim(a.goals, "x") == ""; ; {
 		err := s.Run(ctx)
 		if marksOf(s) == a.goals && solves == (err == nil) {

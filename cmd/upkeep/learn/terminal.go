@@ -301,6 +301,12 @@ func (t *terminal) command(ctx context.Context, line string) error {
 	defer cancel()
 	t.typing.Store(&cancel)
 	defer t.typing.Store(nil)
+	before := t.session.State()
 	t.script(ctx, line)
+	if state := t.session.State(); !state.Finished && state.Step == before.Step {
+		step := state.Steps[state.Step]
+		t.showResult(step)
+		t.offerAgain(step.Disturbed && step.Result != before.Steps[state.Step].Result)
+	}
 	return nil
 }

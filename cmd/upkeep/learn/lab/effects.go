@@ -59,6 +59,9 @@ func effectOf(words []string) effect {
 	if len(plain) == 0 || slices.Contains(words, "--") { // a watch runs the command after "--"
 		return unknown
 	}
+	if (slices.Contains(Programs, words[0]) && namesNoCommand(words[1:])) || (isBare(words) && namesNoCommand(words)) {
+		return reads
+	}
 	for _, known := range effects {
 		if known.commands.MatchString(strings.Join(plain, " ") + " ") {
 			return known.effect

@@ -126,25 +126,26 @@ func (s *Session) solution(step *Step) (text string) {
 	return text
 }
 
-// solve repairs the cluster with the commands of a Rescue step, and waits until the cluster is well.
+// solve repairs the cluster with the commands of a Rescue step, and waits until the cluster is well. A command may fail
+// because the learner has already run it, so only the goals decide. If they are not reached, the error wraps ErrSick.
 func (s *Session) solve(ctx context.Context, index int) error {
-	for _, a := range s.lab.Steps[index].Actions {
-		if a.Command == "" {
-			value, err := s.measure(ctx, a.Value)
-			if err != nil {
-				return err
-			}
-			s.change(func() { s.mu.notes[a.Note] = value })
-			continue
-		}
-		line := s.Expand(a.Command)
-		if printed, err := s.cluster.Run(ctx, line); (err != nil) != a.Fails {
-			return fmt.Errorf("%s: %w\n%s", line, &UnexpectedError{Command: line, Err: err}, printed)
-		}
-	}
-	for {
+	step, failures := &s.lab.Steps[index], ""
+	for _, a := range step.Actions {
 		if err := s.check(ctx, index); !errors.Is(err, ErrSick) {
 			return err
+		}
+		if err := s.repair(ctx, a); err != nil {
+			failures += "\n\n" + err.Error()
+		}
+	}
+	for checks := 1; ; checks++ {
+		if err := s.check(ctx, index); !errors.Is(err, ErrSick) {
+			return err
+		}
+		isLost := slices.ContainsFunc(s.State().Goals, func(g GoalState) bool { return g.Lost })
+		if isLost || checks == checksAfterRepair {
+			return fmt.Errorf("%w, because your changes need another repair than the usual one. Repair it yourself, "+
+				"or start the mission again.%s\n\nThe usual repair is:%s", ErrSick, failures, s.solution(step))
 		}
 		if routine.Sleep(ctx, checkInterval) != nil {
 			return ctx.Err()
@@ -152,9 +153,28 @@ func (s *Session) solve(ctx context.Context, index int) error {
 	}
 }
 
+// repair runs one command of a solution, or takes its note. The error is a sentence for the learner.
+func (s *Session) repair(ctx context.Context, a Action) error {
+	if a.Command == "" {
+		value, err := s.measure(ctx, a.Value)
+		if err != nil {
+			return fmt.Errorf("`%s` shows no %s", a.Value.Command, a.Value.Field)
+		}
+		s.change(func() { s.mu.notes[a.Note] = value })
+		return nil
+	}
+	line := s.Expand(a.Command)
+	if printed, err := s.cluster.Run(ctx, line); err != nil && !a.Fails {
+		return fmt.Errorf("`%s` has failed: %s", line, cmp.Or(lastLine(printed), err.Error()))
+	}
+	return nil
+}
+
 const (
 	// checkInterval is the interval at which a Rescue step is checked.
 	checkInterval = time.Second
 	// checkTimeout limits the time to check one condition of a Rescue step.
 	checkTimeout = 5 * time.Second
+	// checksAfterRepair is how often the goals are checked after the solution, before it counts as failed.
+	checksAfterRepair = 20
 )

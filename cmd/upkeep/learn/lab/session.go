@@ -199,15 +199,21 @@ func (s *Session) runCommand(ctx context.Context, index int) (done bool, err err
 			s.print(index, strings.TrimSuffix(printed, "\n")+"\n")
 		}
 		if (err != nil) != a.Fails {
-			s.change(func() {
-				if p := &s.mu.steps[index]; s.mu.authorship.strayed() {
-					p.result += "(Your own commands may be the cause: an untouched cluster behaves differently.)\n"
-					p.disturbed = true
-				}
-			})
+			s.blameOwnCommands(index)
 			return &UnexpectedError{Command: line, Err: err}
 		}
 		return nil
+	})
+}
+
+// blameOwnCommands is for a command of a step that has not behaved as the lab says. If the learner's own commands may
+// be the cause, it says so, and the views offer a clean cluster.
+func (s *Session) blameOwnCommands(index int) {
+	s.change(func() {
+		if p := &s.mu.steps[index]; s.mu.authorship.strayed() {
+			p.result += "(Your own commands may be the cause: an untouched cluster behaves differently.)\n"
+			p.disturbed = true
+		}
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // fake is a cluster with one key. "put" writes the key, and unknown commands fail.
@@ -285,6 +287,19 @@ func TestMission(t *testing.T) {
 	if err := s.Skip(t.Context()); err != nil || !s.State().Finished || s.Score().Skipped != 1 {
 		t.Errorf("%v, %+v", err, s.State())
 	}
+}
+
+// TestSolveExplainsItsFailure runs a solution that reaches no goal.
+func TestSolveExplainsItsFailure(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s, f := begin(t, "# M\n## Rescue\nHelp!\n$ start 1\n$ upkeepctl put k\nwell if works: status\nwhy: So.\n")
+		response := httptest.NewRecorder()
+		Handler(s).ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/lab/skip", nil))
+		text := response.Body.String()
+		if response.Code != http.StatusConflict || !strings.Contains(text, "`start 1` has failed: no") || f.puts != 1 {
+			t.Errorf("after %d puts, the response is %d: %s", f.puts, response.Code, text)
+		}
+	})
 }
 
 // TestOnEtcd checks that steps that need Upkeep are omitted if the members run etcd.

@@ -33,6 +33,11 @@ func (a *attempt) take(wanted []string, fails bool) (n int) {
 	return n
 }
 
+// begins reports whether the first command that the lab has not taken is the wanted one, whatever its outcome.
+func (a *attempt) begins(wanted string) bool {
+	return len(a.commands) > 0 && a.same(a.commands[0], wanted)
+}
+
 // same reports whether two lines are spellings of one command.
 func (a *attempt) same(typed, wanted string) bool {
 	x, errX := Words(typed)

@@ -13,6 +13,8 @@ type witness interface {
 	// Effect reports whether the cluster shows the effect of a command. A change of a key counts only if it was made
 	// after the revision since. In this case, Effect also returns its revision.
 	Effect(ctx context.Context, words []string, since int64) (revision int64, ok bool)
+	// IsIntact reports whether all members are connected, and have a leader.
+	IsIntact(ctx context.Context) bool
 }
 
 // authorship separates the changes that a lab asks for from the other changes of the learner.
@@ -53,6 +55,9 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 	ctx = context.WithoutCancel(ctx) // Ctrl-C is the usual end of a watch
 	after := s.revision(ctx)
 	own := effectsOf(line)
+	if len(own) > 0 && after == before && !typed.interrupted && s.wasRefused(ctx, line, err) {
+		own = nil
+	}
 	// Other clients and expiring leases also create revisions.
 	blamed := before > 0 && slices.ContainsFunc(own, func(e effect) bool { return e >= writesKeys })
 	s.change(func() {
@@ -68,6 +73,7 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 		s.mu.Unlock()
 		wanted := Commands(line)[parts:]
 		n := typed.take(wanted, a.Fails)
+		isUnexpected := n < len(wanted) && !typed.interrupted && typed.begins(wanted[n])
 		s.change(func() { s.mu.steps[index].parts += n })
 		shown := s.hasEffect(ctx, a, line)
 		// Side effects belong to the lab, too: the start of a member may commit a put that has timed out.
@@ -76,6 +82,8 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 		}
 		if shown {
 			n = len(wanted)
+		} else if isUnexpected {
+			s.blameOwnCommands(index)
 		}
 		for _, command := range wanted[:n] {
 			asked += len(effectsOf(command))

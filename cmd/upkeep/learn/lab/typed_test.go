@@ -76,6 +76,8 @@ func (b *busy) LastRevision(context.Context) int64 { b.last++; return b.last }
 
 func (*busy) Effect(context.Context, []string, int64) (int64, bool) { return 0, false }
 
+func (*busy) IsIntact(context.Context) bool { return true }
+
 func TestBackgroundWrites(t *testing.T) {
 	for line, want := range map[string]bool{
 		"sleep 1": false, "timeout 5 etcdctl watch k": false, "etcdctl -w json get k | jq .": false, "x=1": false,
