@@ -71,6 +71,17 @@ func TestPrograms(t *testing.T) {
 	u.types("stop 1; ETCDCTL_COMMAND_TIMEOUT=10ms etcdctl get a", "which is down")
 }
 
+// TestGuideDefragmentsOneMember pastes a recovery that is written for a single member.
+func TestGuideDefragmentsOneMember(t *testing.T) {
+	u := openTab(t, "")
+	u.types("fill; etcd --quota-backend-bytes=6000000", "database space exceeded") // so that all files are too large
+	out := u.types("Remove the cluster's old data:\n$ etcdctl compaction $rev --physical\ncompacted revision 1516\n"+
+		"$ wait 1s\n$ etcdctl defrag\n$ etcdctl alarm disarm", "defrag --cluster")
+	if strings.Contains(out, "unknown command") || strings.Contains(out, "recover") {
+		t.Errorf("the guide has printed\n%s", out)
+	}
+}
+
 func TestDiffAndUndo(t *testing.T) {
 	u := openTab(t, "")
 	u.types("put k v; snapshot save s.db; del k; diff s.db; echo $?", "deleted k\n  - v\n1\n")

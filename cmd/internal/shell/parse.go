@@ -54,22 +54,30 @@ func IsIncomplete(text string) bool {
 	return backslashes%2 == 1
 }
 
-// withoutPrompts is for text from a guide, in which commands begin with "$ ". From the first such command on, it drops
-// all other lines, because they show output.
+// withoutPrompts is for text from a guide, in which commands begin with "$ ". It drops all other lines, because they
+// are prose or output. A text without such commands stays as it is.
 func withoutPrompts(text string) string {
 	var commands []string
-	prompted := false
+	before := "" // the lines before the first command
 	for line := range strings.SplitSeq(text, "\n") {
 		command, hasPrompt := strings.CutPrefix(strings.TrimLeft(line, " \t"), "$ ")
 		switch last := len(commands) - 1; {
 		case last >= 0 && IsIncomplete(commands[last]):
 			commands[last] += "\n" + line
-		case hasPrompt || !prompted:
-			commands, prompted = append(commands, command), hasPrompt
+		case hasPrompt && (last >= 0 || !endsInHereDocument(before)):
+			commands = append(commands, command)
+		case last < 0:
+			before += "\n" + line
 		}
+	}
+	if commands == nil {
+		return text
 	}
 	return strings.Join(commands, "\n")
 }
+
+// endsInHereDocument is stricter than IsIncomplete, which also holds for prose with an apostrophe.
+func endsInHereDocument(text string) bool { return strings.Contains(text, "<<") && IsIncomplete(text) }
 
 func sourceOf(text string, node syntax.Node) string {
 	return text[node.Pos().Offset():min(node.End().Offset(), uint(len(text)))]

@@ -54,6 +54,9 @@ func TestScripts(t *testing.T) {
 		`echo '$revenue' "{\"n\":1}"; echo /app/*`:                                     "$revenue {\"n\":1}\n/app/*\n",
 		"# a guide\r\n$ echo a \\\r\n b\r\nIt's output\r\n$ cat <<E\n$ c\nE\n$ echo d": "a b\n$ c\nd\n",
 
+		"Compact etcd's history (or not):\necho prose\n\n$ echo a\nOK\n  $ echo 'b'": "a\nb\n",
+		"cat <<E\n$ a\nE\necho b": "$ a\nb\n",
+
 		`kill 1 | cat && echo $rev $((rev + 1)) ${rev}0`:         "2 3 20\n",
 		`rev=$rev; kill 1; echo $rev`:                            "1\n",
 		`(rev=7; echo $rev); sh -c 'rev=8'; kill 1; echo $rev`:   "7\n2\n",

@@ -12,7 +12,7 @@ export function Lab() {
   const [state, show] = useState(null); // the latest state, from polling or from the response to an answer
   const [busy, work] = useState(false);
   const [failure, fail] = useState("");
-  const panel = useRef();
+  const panel = useRef(), hadFocus = useRef(false);
   useEffect(() => {
     if (value && !busy) show(value);
   }, [value]);
@@ -21,10 +21,18 @@ export function Lab() {
     if (step?.view) go(step.view);
     panel.current?.querySelector("li.open, .end")?.scrollIntoView({ block: "nearest" });
   }, [state?.number, state?.step]);
+  // A control loses the focus while it is disabled, so the next one gets it afterwards.
+  useEffect(() => {
+    if (busy || !hadFocus.current) return;
+    hadFocus.current = false;
+    if (document.activeElement !== document.body) return;
+    panel.current?.querySelector("li.open :is(input, button), .prompt input")?.focus({ preventScroll: true });
+  }, [busy]);
   if (!state) return html`<aside class="lab" aria-label="Lab">
     <p role="status">${error && !value ? error.message : "Starting the lab…"}</p></aside>`;
 
   const send = async (path, body = {}) => {
+    hadFocus.current = panel.current.contains(document.activeElement);
     work(true);
     fail("");
     try {
@@ -59,7 +67,7 @@ export function Lab() {
         <button disabled=${busy} onClick=${again}>Repeat the question on a clean cluster</button></p>`}
       ${i === state.step && s.done && html`<p class="actions"><button class="main" disabled=${busy} onClick=${() => quietly("/answer", { answer: "" })}>Next</button></p>`}</li>`)}</ol>
     ${!state.finished && state.hints?.map((hint) => html`<div class="outcome"><${Text} text=${hint} /></div>`)}
-    ${failure && html`<p class="failure" role="alert">${failure}</p>`}
+    ${failure && html`<div class="failure" role="alert"><${Text} text=${failure} /></div>`}
     ${state.finished && html`<div class="end"><h2>${state.skipped ? "Not done: you have skipped a part" : "Done"}</h2>
       ${state.believed && html`<p>This lab has disproved a common belief: ${state.believed}</p>`}${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
       <dl>${state.files.map((f) => html`<dt><code>${f.func ? f.func + " in " : ""}${f.etcd ? "etcd: " : ""}<a href=${f.url} target="_blank" rel="noreferrer">${f.path}</a></code></dt>

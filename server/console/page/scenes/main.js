@@ -52,11 +52,14 @@ const keys = {
   " ": "toggle", Home: "first", End: "last", f: "fill", F5: "fill", b: "blank", ".": "blank",
 };
 
+const openAnswer = '.options button[aria-pressed="false"]';
+
 addEventListener("keydown", (e) => {
   const action = keys[e.key] ?? keys[e.key.toLowerCase()], choice = "123456789".indexOf(e.key);
   if (e.ctrlKey || e.altKey || e.metaKey || !action && choice < 0) return;
   e.preventDefault();
   if (blank) actions.blank();
+  else if (e.key === " " && document.activeElement?.matches(openAnswer)) document.activeElement.click();
   else if (action) actions[action]();
   else actions.choose(choice);
   draw();

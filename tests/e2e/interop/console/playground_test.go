@@ -46,6 +46,10 @@ func TestPlayground(t *testing.T) {
 		{"upload", func(p tab) { upload(p, backup) }},
 		{"untrusted links", func(p tab) { untrustedLinks(p, downloads) }},
 		{"typing ahead", typeAhead},
+		{"own compaction", compactAhead},
+		{"failed repair", failToRepair},
+		{"guide", func(p tab) { pasteGuide(p, downloads) }},
+		{"phone", usePhone},
 		{"picture", followTerminal},
 		{"sandbox", sandbox},
 		{"login", logInWithinFrame},
@@ -208,6 +212,8 @@ func upload(p tab, backup string) {
 	drop(fmt.Sprintf("Uint8Array.from(atob(%q), (c) => c.charCodeAt(0))", base64.StdEncoding.EncodeToString(content)))
 	p.see("which no link can hold")
 	p.run("upkeepctl get greeting", "hello")
+	p.Eval("setTimeout(() => location.reload())")
+	p.Wait("the reloaded page", `document.body?.innerText.includes("Drop the file here again")`)
 }
 
 // untrustedLinks opens links that must be refused, or whose text must stay text. The browser fails the test on a request to another origin.

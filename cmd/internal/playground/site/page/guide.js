@@ -18,6 +18,7 @@ import { byID, commandText, element, marked, paragraphs } from "./dom.js";
  */
 
 const pane = byID("guide", HTMLElement);
+const controls = "input, .choices button, .main"; // with which the student continues, apart from the terminal
 
 /** @type {(text: string) => string} names etcd's programs wherever they have the same command as upkeepctl */
 export const forEtcd = (text) => text.replace(/upkeepctl(?= snapshot (restore|status))/g, "etcdutl")
@@ -68,6 +69,15 @@ export class Guide {
     if (line !== this.#started) return;
     this.#started = "";
     this.#draw();
+    if (document.activeElement === document.body) this.#focus(`.due button, ${controls}`); // Run has had it
+  }
+
+  /** @param {string} selector of a control in the open step. If there is none, the terminal gets the focus. */
+  #focus(selector) {
+    const control = pane.querySelector(`.open :is(${selector}), .onward`) ?? byID("line", HTMLElement);
+    // On a phone, the keyboard would cover the text.
+    const mayFocus = !control.matches("input, textarea") || matchMedia("(hover: hover)").matches;
+    if (control instanceof HTMLElement && mayFocus) control.focus({ preventScroll: true });
   }
 
   /** @type {(action: string, body?: object) => Promise<void>} */
@@ -79,10 +89,7 @@ export class Guide {
     await this.refresh();
     this.#isSending = false;
     this.#draw();
-    const control = pane.querySelector(".open :is(input, .choices button, .main), .onward")
-      ?? byID("line", HTMLElement);
-    // On a phone, the keyboard would cover the text.
-    if (control instanceof HTMLElement && matchMedia("(hover: hover)").matches) control.focus({ preventScroll: true });
+    this.#focus(controls);
   }
 
   /** @type {(className: string, text: string, action: string, body?: object) => HTMLElement} */

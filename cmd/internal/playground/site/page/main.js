@@ -59,7 +59,7 @@ function open(link, snapshot) {
  * @type {(link: Link, snapshot?: Uint8Array) => void}
  */
 function begin(link, snapshot) {
-  history.pushState(null, "", obstacleTo(link) ? "#lesson=" : format(link));
+  history.pushState(null, "", obstacleTo(link) ? `#lesson=${encodeURIComponent(link.lesson)}` : format(link));
   open(link, snapshot);
 }
 
@@ -94,7 +94,11 @@ function openAddress(address) {
     return showMap(course);
   }
   try {
-    return open(parse(hash));
+    const link = parse(hash);
+    if (link.lesson !== "snapshot") return open(link);
+    enter("bench", "");
+    return showPhase("This cluster had the data of a snapshot, which the page does not keep. "
+      + "Drop the file here again, or press “Open a snapshot”.");
   } catch (error) {
     enter("bench", "");
     const reason = /** @type {Error} */ (error).message;

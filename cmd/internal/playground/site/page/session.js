@@ -6,6 +6,7 @@ import { Machine } from "./machine.js";
 /** @typedef {import("./machine.js").Part} Part */
 
 const home = "/home";
+const pageBytes = 4096, hashBytes = 32; // a snapshot consists of whole pages, and of their hash
 const startID = -1, freezeID = -2;
 
 // A step that is still open after its patience continues in real time, as the steps "wait" arrive. Examples are a watch, and a put without a
@@ -91,16 +92,21 @@ export class Session {
     if (machine.open.delete(id)) this.#respond({ id, status: 504, ended: true });
   }
 
-  /** @returns {{ name: string, content: Uint8Array }[]} the files that have appeared in the working directory since the last call */
-  newFiles() {
+  /**
+   * newFiles returns the files that have appeared since the last call: those in the working directory, and snapshots
+   * anywhere else.
+   * @returns {{ name: string, content: Uint8Array }[]}
+   */
+  newFiles(dir = "") {
     const { disk } = this.#machine;
-    return disk.readdir(home).flatMap((name) => {
-      const stat = disk.stat(`${home}/${name}`);
+    return disk.readdir(dir || "/").flatMap((name) => {
+      const path = `${dir}/${name}`, stat = disk.stat(path);
+      if (stat.isDirectory()) return name === "member" ? [] : this.newFiles(path);
       // Skip the small texts that scripts write, and files that are not complete yet.
-      if (stat.size < 4096 || disk.isOpen(stat.ino)) return [];
-      if (stat.isDirectory() || this.#seen.has(stat.ino) || /\.(part|tmp)\b/.test(name)) return [];
+      if (stat.size < pageBytes || disk.isOpen(stat.ino) || /\.(part|tmp)\b/.test(name)) return [];
+      if (this.#seen.has(stat.ino) || dir !== home && stat.size % pageBytes !== hashBytes) return [];
       this.#seen.add(stat.ino);
-      return [{ name, content: disk.readFile(`${home}/${name}`) }];
+      return [{ name, content: disk.readFile(path) }];
     });
   }
 }

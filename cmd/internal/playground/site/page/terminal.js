@@ -27,8 +27,9 @@ function withdraw(link) {
   link.parentElement?.remove();
 }
 
-/** @param {string} text is wrapped unless its longest line belongs to a table */
-const isTable = (text) => /\S {2,}\S| [|│] /.test(text.split("\n").reduce((a, b) => b.length > a.length ? b : a));
+/** @param {string} text is wrapped unless it has a table with borders, or its longest line belongs to a table */
+const isTable = (text) => /^[|│] .* [|│]$/m.test(text)
+  || /\S {2,}\S| [|│] /.test(text.split("\n").reduce((a, b) => b.length > a.length ? b : a));
 
 function fitInput() { input.rows = Math.min(mostRows, input.value.split("\n").length); }
 
