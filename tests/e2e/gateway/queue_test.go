@@ -8,7 +8,7 @@ func TestLocksAndElections(t *testing.T) {
 	t.Parallel()
 	compare(t, []request{
 		post("/v3/lease/grant", `{"TTL":"600","ID":"77"}`), post("/v3/lease/grant", `{"TTL":"600","ID":"-78"}`),
-		post("/v3/lock/lock", `{"name":"aGk=","lease":"77"}`), post("/v3/lock/lock", `{"name":"aGk=","lease":77}`),
+		post("/v3/lock/lock", `{"name":"aGk=","lease":77}`),
 		post("/v3/lock/lock", `{"lease":"-78"}`), post("/v3/lock/lock", `{"name":"aGk=","lease":"79"}`),
 		post("/v3/lock/lock", `{"name":"bogus*"}`),
 		post("/v3/kv/range", `{"key":"AA==","range_end":"AA=="}`),
@@ -32,5 +32,7 @@ func TestLocksAndElections(t *testing.T) {
 		post("/v3/election/resign", `{"leader":{"lease":"77"}}`),
 		post("/v3/election/leader", `{"name":"ZQ=="}`),
 		post("/v3/kv/range", `{"key":"AA==","range_end":"AA=="}`),
+		// A repeated call comes last, because it creates a revision only on Upkeep.
+		post("/v3/lock/lock", `{"name":"aGk=","lease":"77"}`), post("/v3/lock/lock", `{"name":"aGk=","lease":"77"}`),
 	})
 }
