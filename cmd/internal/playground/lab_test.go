@@ -69,7 +69,8 @@ func TestOwnCompactionOffersToRepeat(t *testing.T) {
 				}
 			}
 			u.types("etcdctl del '' --prefix; etcdctl compaction $rev", "compacted revision")
-			u.types(strings.Replace(u.session.Next(), "upkeepctl compact", "etcdctl compaction", 1), "has been compacted")
+			compaction := strings.Replace(u.session.Next(), "upkeepctl compact", "etcdctl compaction", 1)
+			u.types(compaction, "has been compacted")
 			if s := u.session.State(); !s.Steps[s.Step].Disturbed {
 				t.Errorf("there is no offer to repeat: %+v", s.Steps[s.Step])
 			}

@@ -85,7 +85,8 @@ func TestTime(t *testing.T) {
 
 	alone := openSaved(t, page)
 	alone.Click("button", "Play")
-	alone.Wait("the recorded put", `[...document.querySelectorAll(".entry")].some((e) => e.textContent.includes("greeting"))`)
+	alone.Wait("the recorded put",
+		`[...document.querySelectorAll(".entry")].some((e) => e.textContent.includes("greeting"))`)
 }
 
 // openSaved saves the recording as a page, and opens this in another browser.
