@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -150,7 +151,7 @@ func TestSaysWhyItCannotRecover(t *testing.T) {
 		c.Wait("the run to fail", func() bool {
 			for _, r := range c.Leader().Maintenance().Runs {
 				if r.Id == run.Run && r.State == schedulepb.Run_FAILED {
-					message = r.Message
+					message = cmdline.Plain(r.Message)
 				}
 			}
 			return message != ""
