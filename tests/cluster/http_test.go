@@ -158,6 +158,7 @@ func TestHTTPBeforeQuorum(t *testing.T) {
 		client, _ := browser(t, c)
 		client.Timeout = time.Minute
 		m := c.Member(0)
+		time.Sleep(time.Second) // until its database records that it has served; a new member lets requests wait
 		c.Partition(m)
 		m.Kill()
 		m.Launch()
