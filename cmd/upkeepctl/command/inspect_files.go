@@ -54,14 +54,19 @@ func databaseIn(path string) (string, error) {
 	return db, nil
 }
 
+// inspectPrinter reads the settings of a command that has not connected to a member, and returns its printer.
+func (a *app) inspectPrinter(cmd *cobra.Command) (*printer.Inspect, error) {
+	if _, err := a.settings(cmd); err != nil {
+		return nil, err
+	}
+	return printer.NewInspect(a.opts.writeOut, a.rawOut)
+}
+
 // show inspects the files of a stopped member, and prints the result.
 func show[Q, R any](
 	a *app, cmd *cobra.Command, s *stopped, r Q, read func(*inspect.Files, context.Context, Q) (R, error), write func(*printer.Inspect, R) error,
 ) error {
-	if _, err := a.settings(cmd); err != nil {
-		return err
-	}
-	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
+	out, err := a.inspectPrinter(cmd)
 	if err != nil {
 		return err
 	}
@@ -103,10 +108,7 @@ func askFiles[R any](ctx context.Context, s *stopped, read func(*inspect.Files) 
 }
 
 func (a *app) inspectDirectory(cmd *cobra.Command, dir string) error {
-	if _, err := a.settings(cmd); err != nil {
-		return err
-	}
-	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
+	out, err := a.inspectPrinter(cmd)
 	if err != nil {
 		return err
 	}

@@ -88,10 +88,7 @@ func (s *stoppedLog) directory() (inspect.Directory, error) {
 
 // show prints the log of a stopped member.
 func (s *stoppedLog) show(a *app, cmd *cobra.Command, r *inspectpb.LogRequest) error {
-	if _, err := a.settings(cmd); err != nil {
-		return err
-	}
-	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
+	out, err := a.inspectPrinter(cmd)
 	if err != nil {
 		return err
 	}
