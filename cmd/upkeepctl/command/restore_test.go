@@ -69,17 +69,24 @@ func TestRestoreUsesNoRevisionAgain(t *testing.T) {
 	})
 }
 
+// restoredOnce returns a lone member that was restored from its repository, and the revision of that backup.
+func restoredOnce(t *testing.T) (c *cluster.Cluster, repository string, saved int64) {
+	repository = t.TempDir()
+	c = cluster.Start(t, cluster.Members(1), cluster.Joined(), backupsTo(repository))
+	saved = c.Put("k", "v")
+	m := c.Leader()
+	runAt(t, c, "backup run")
+	m.Kill()
+	m.Wipe()
+	m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = repository })
+	m.Restart()
+	return c, repository, saved
+}
+
 // The repository shows that there has been another restore since the requested revision.
 func TestSecondRestoreOfSeveralMembersNeedsALargerBump(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *network) {
-		repository := t.TempDir()
-		c := cluster.Start(t, cluster.Members(1), cluster.Joined(), backupsTo(repository))
-		saved, m := c.Put("k", "v"), c.Leader()
-		runAt(t, c, "backup run")
-		m.Kill()
-		m.Wipe()
-		m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = repository })
-		m.Restart()
+		c, repository, saved := restoredOnce(t)
 		runAt(t, c, "backup run")
 		restoredRevision(t, "upkeepctl", "restore --from "+repository+oneOfTwo)
 		line := fmt.Sprint("restore --from ", repository, " --to-revision ", saved, oneOfTwo)
@@ -115,14 +122,7 @@ func TestRestoreKeepsTheRetention(t *testing.T) {
 // A cluster is ahead of the clock for hours after a restore of several members, and always if the clock is not set.
 func TestLoneRestorePassesTheBackupsOfAnEarlierOne(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *network) {
-		repository := t.TempDir()
-		c := cluster.Start(t, cluster.Members(1), cluster.Joined(), backupsTo(repository))
-		saved, m := c.Put("k", "v"), c.Leader()
-		runAt(t, c, "backup run")
-		m.Kill()
-		m.Wipe()
-		m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = repository })
-		m.Restart()
+		c, repository, saved := restoredOnce(t)
 		used := c.Put("k", "w")
 		runAt(t, c, "backup run")
 		line := fmt.Sprint("restore --from ", repository, " --to-revision ", saved)
