@@ -4,26 +4,6 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/trust"
-	"github.com/upkeep-kv/upkeep/backend/schema"
-)
-
-// Bucket identifies a bucket of the database. It and its values are defined and documented in
-// package schema. The aliases are for programs that import only this package.
-type Bucket = schema.Bucket
-
-// The buckets are documented in package schema.
-const (
-	Alarm          = schema.Alarm
-	Auth           = schema.Auth
-	AuthRoles      = schema.AuthRoles
-	AuthUsers      = schema.AuthUsers
-	Cluster        = schema.Cluster
-	Key            = schema.Key
-	Lease          = schema.Lease
-	Members        = schema.Members
-	MembersRemoved = schema.MembersRemoved
-	Meta           = schema.Meta
-	Upkeep         = schema.Upkeep
 )
 
 // Op is a put or a deletion of one key. Its fields are Bucket, Key, Value and Delete.
@@ -48,10 +28,6 @@ type Prefetcher = boltfile.Prefetcher
 type Provenance = trust.Provenance
 
 const (
-	// Unsealed means that it is unknown, as after a crash.
-	Unsealed = trust.Unsealed
-	// Sealed means that nothing has been committed since a clean stop, or that the file was installed with Replace.
-	Sealed = trust.Sealed
 	// Foreign means that another program has committed since a clean stop. It may have rewritten anything.
 	Foreign = trust.Foreign
 )

@@ -32,11 +32,6 @@ func (b *Backend) Provenance() Provenance { return b.trust().Provenance() }
 // preserves this, because its checksums only show that this data has not changed since.
 func (b *Backend) Unconfirmed() bool { return b.trust().Unconfirmed() }
 
-// Trusted is the same as Unconfirmed.
-//
-// Deprecated: The name suggests the opposite. Use Unconfirmed.
-func (b *Backend) Trusted() bool { return b.Unconfirmed() }
-
 // SetTrusted sets the result of Trusted.
 func (b *Backend) SetTrusted(unconfirmed bool) { b.trust().SetUnconfirmed(unconfirmed) }
 

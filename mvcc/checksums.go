@@ -130,11 +130,6 @@ func doomedIn(set *index.Set, listed bool) checksums.Doomed {
 // a comparison with other members can find damage that this data had before.
 func (s *Store) Unconfirmed() bool { return s.backend.Unconfirmed() }
 
-// Trusted is the same as Unconfirmed.
-//
-// Deprecated: The name suggests the opposite. Use Unconfirmed.
-func (s *Store) Trusted() bool { return s.Unconfirmed() }
-
 // CompleteCheck checks the parts of the database that Open has not read, like Verify. If damage is known, it checks all
 // of the database, because the cause may be gone.
 func (s *Store) CompleteCheck(ctx context.Context) error {

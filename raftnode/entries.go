@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"errors"
-	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -27,9 +26,6 @@ func (n *Node) Extent() Extent {
 	last := n.store.lastLocked()
 	return Extent{Last: last, InFiles: n.store.base, Committed: min(last, n.indexes.committed.Load())}
 }
-
-// HeartbeatInterval returns the interval at which a leader sends heartbeats.
-func (n *Node) HeartbeatInterval() time.Duration { return n.cfg.TickInterval }
 
 // ReadLog calls fn with the durable entries from the given index to the end of the log, in order. If fn returns an error, ReadLog stops and
 // returns this error. Entries that are no longer in memory are read from the files, one segment at a time. If the first entry is not in the

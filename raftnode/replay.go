@@ -37,23 +37,6 @@ func Replay(machine StateMachine, conf *raftpb.ConfState, entries []*raftpb.Entr
 	return conf, nil
 }
 
-// ConfAfter returns the configuration after an entry. conf is the configuration before it.
-//
-// Deprecated: use Replay, whose state machine can refuse invalid changes.
-func ConfAfter(conf *raftpb.ConfState, e *raftpb.Entry) (*raftpb.ConfState, error) {
-	if !ChangesMembership(e) {
-		return conf, nil
-	}
-	cc, err := DecodeConfChange(e)
-	if err != nil {
-		return nil, err
-	}
-	if leavesNoVoter(conf, cc) {
-		return conf, nil // all members have refused this change
-	}
-	return changed(conf, cc), nil
-}
-
 // leavesNoVoter reports whether a change removes the last voter. Raft panics when it applies such a change, so leaders do not append it to
 // the log, and state machines refuse it.
 func leavesNoVoter(conf *raftpb.ConfState, cc *raftpb.ConfChange) bool {

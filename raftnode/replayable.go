@@ -61,29 +61,3 @@ func replayableCommands(data []byte, applied bool) error {
 	}
 	return nil
 }
-
-// Role is the role that a configuration change gives to a member.
-//
-// Deprecated: use Replay, which also covers the removal of members.
-type Role struct {
-	ID      uint64
-	Learner bool
-}
-
-// RoleChange returns the role that an entry gives to a member. It returns false if the entry does not change a role.
-//
-// Deprecated: use Replay, which also covers the removal of members.
-func RoleChange(e *raftpb.Entry) (Role, bool) {
-	if !ChangesMembership(e) {
-		return Role{}, false
-	}
-	cc, err := DecodeConfChange(e)
-	if err != nil {
-		return Role{}, false
-	}
-	switch cc.GetType() {
-	case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
-		return Role{ID: cc.GetNodeId(), Learner: cc.GetType() == raftpb.ConfChangeAddLearnerNode}, true
-	}
-	return Role{}, false
-}

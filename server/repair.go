@@ -14,13 +14,6 @@ type RebuildOptions = rebuild.Options
 // RebuildResult is the result of Rebuild.
 type RebuildResult = rebuild.Result
 
-// The errors that Rebuild returns.
-var (
-	ErrRebuildAlone  = rebuild.ErrAlone
-	ErrRebuildTie    = rebuild.ErrTie
-	ErrRebuildSource = rebuild.ErrSource
-)
-
 // RestoreOnlineOptions are the options of RestoreOnline.
 type RestoreOnlineOptions = restore.Options
 

@@ -46,7 +46,7 @@ type behaviour struct {
 
 func newSide(t *testing.T, id uint64, version string) *side {
 	s := &side{arrived: make(chan *raftpb.Message, 16), lost: make(chan struct{}, 16)}
-	s.self = Self{ID: id, ClusterID: 7, Version: version, Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+	s.self = Self{ID: id, ClusterID: 7, Version: version, URLs: func() []string { return nil }, Dial: func(ctx context.Context, peer string) (net.Conn, error) {
 		u, err := url.Parse(peer)
 		if err != nil {
 			return nil, err
@@ -393,17 +393,5 @@ func TestRefusedPromotion(t *testing.T) {
 			t.Errorf("%s was received as %v", answer, err)
 		}
 		server.Close()
-	}
-}
-
-// TestDeprecatedPeerURLs checks that both forms of Self.PeerURLs reach the other member.
-func TestDeprecatedPeerURLs(t *testing.T) {
-	urls := []string{"http://a:1", "http://b:1"}
-	for _, form := range []any{urls, func() []string { return urls }} {
-		h := http.Header{}
-		(&Self{PeerURLs: form}).identify(h, 2)
-		if got := h.Get(headerPeerURLs); got != "http://a:1,http://b:1" {
-			t.Errorf("with a %T, the header contains %q", form, got)
-		}
 	}
 }

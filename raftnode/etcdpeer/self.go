@@ -48,23 +48,8 @@ type Self struct {
 	Version string
 	// URLs returns the peer URLs of this member, which may change.
 	URLs func() []string
-	// PeerURLs is a []string or a func() []string. It is used if URLs is nil.
-	//
-	// Deprecated: use URLs.
-	PeerURLs any
 	// Dial connects to a peer URL for HTTP/1.1. It performs the TLS handshake if the URL requires TLS.
 	Dial func(ctx context.Context, peerURL string) (net.Conn, error)
-}
-
-func (s *Self) urls() []string {
-	if s.URLs != nil {
-		return s.URLs()
-	}
-	if current, ok := s.PeerURLs.(func() []string); ok {
-		return current()
-	}
-	fixed, _ := s.PeerURLs.([]string)
-	return fixed
 }
 
 // identify sets the headers of a raft request to another member.
@@ -73,7 +58,7 @@ func (s *Self) identify(h http.Header, to uint64) {
 	h.Set(headerVersion, s.Version)
 	h.Set(headerMinVersion, minVersion)
 	h.Set(headerCluster, identity.Hex(s.ClusterID))
-	h.Set(headerPeerURLs, strings.Join(s.urls(), ","))
+	h.Set(headerPeerURLs, strings.Join(s.URLs(), ","))
 	h.Set(headerTo, identity.Hex(to))
 }
 

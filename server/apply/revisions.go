@@ -85,14 +85,3 @@ func (r *Revisions) Of(index uint64, commands int) ([]int64, bool) {
 	}
 	return revisions, true
 }
-
-// Begin describes the state before the first entry that this process has applied: the index of the previous entry, the
-// revision of the store, and whether commands could be refused because of alarms or permissions. ok is false if no
-// entry was applied yet, or if old revisions were dropped.
-//
-// Deprecated: use Of. The revisions of earlier entries are not derived from this state.
-func (r *Revisions) Begin() (index uint64, revision int64, refusing, ok bool) {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.mu.begin, r.mu.base, r.mu.refusing, r.mu.applied > 0 && !r.mu.forgot
-}

@@ -172,17 +172,6 @@ type Pinned interface {
 	Rev() int64
 }
 
-// ReadTxn executes a transaction that contains only ranges. compacted is the compacted revision of the store.
-func ReadTxn(ctx context.Context, read Pinned, r *pb.TxnRequest, compacted int64) (*pb.TxnResponse, error) {
-	return ReadTxnWithin(ctx, read, r, compacted, 0)
-}
-
-// ReadTxnWithin is like ReadTxn, but returns a *mvcc.TooLargeError if the ranges need more than maxBytes of memory. The
-// error contains the estimated memory of all ranges. 0 means no limit.
-func ReadTxnWithin(ctx context.Context, read Pinned, r *pb.TxnRequest, compacted, maxBytes int64) (*pb.TxnResponse, error) {
-	return CountedReadTxn(ctx, read, r, compacted, maxBytes, &Work{})
-}
-
 // CountedReadTxn is like ReadTxnWithin, and adds the ranges that it reads to work.
 func CountedReadTxn(
 	ctx context.Context, read Pinned, r *pb.TxnRequest, compacted, maxBytes int64, work *Work,

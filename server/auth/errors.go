@@ -25,8 +25,3 @@ var (
 	ErrInvalidToken      = errors.New("invalid auth token")
 	ErrVerifyOnly        = errors.New("auth: token signing attempted with verify-only key")
 )
-
-// ErrPlaintextInHistory was returned for a log that holds a password in plain text.
-//
-// Deprecated: such logs are supported, so this error is never returned.
-var ErrPlaintextInHistory = errors.New("the log holds a password in plain text, from a version of etcd before 3.5")

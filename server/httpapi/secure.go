@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"sync"
 
-	"google.golang.org/grpc"
-
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
@@ -17,11 +15,6 @@ type (
 	stateKey struct{}
 	callsKey struct{}
 )
-
-// Secure is like PrepareTLS. It forwards gRPC calls unless calls is nil.
-//
-// Deprecated: Use PrepareTLS.
-func Secure(server *http.Server, calls *grpc.Server) { PrepareTLS(server, calls != nil) }
 
 // PrepareTLS prepares an HTTP server for connections whose TLS was terminated by their listener. It sets Request.TLS for handlers and
 // enables HTTP/2. If forwardCalls is set, gRPC calls that arrive on connections from Split are passed to its gRPC listener. Otherwise, the

@@ -101,7 +101,7 @@ func newSecurePort(t *testing.T) *securePort {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Fprintf(w, "%s %s from %s: %d bytes", r.Proto, r.URL.Path, name, len(body))
 	})}
-	Secure(server, calls)
+	PrepareTLS(server, true)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = calls.Serve(forGRPC) })
 	serving.Go(func() { _ = server.Serve(forHTTP) })

@@ -13,9 +13,9 @@ import (
 )
 
 // healed implements healing.Cluster.
-type healed struct{ *components }
+type healed struct{ *Maintainer }
 
-func (m *Maintainer) heal(ctx context.Context) { m.member.Healer.Run(ctx, healed{m.components}) }
+func (m *Maintainer) heal(ctx context.Context) { m.member.Healer.Run(ctx, healed{m}) }
 
 func (m healed) Figures(ctx context.Context) []*schedulepb.Figures { return m.view.Figures(ctx) }
 

@@ -85,22 +85,6 @@ func (m Changer) RegainVote(ctx context.Context, mayStay func() bool, logger *za
 	return true
 }
 
-// PromoteSelf is RegainVote. Its arguments after ctx are an optional func() bool for mayStay, and a *zap.Logger.
-//
-// Deprecated: use RegainVote.
-func (m Changer) PromoteSelf(ctx context.Context, args ...any) bool {
-	mayStay, logger := func() bool { return false }, zap.NewNop()
-	for _, arg := range args {
-		switch arg := arg.(type) {
-		case func() bool:
-			mayStay = arg
-		case *zap.Logger:
-			logger = arg
-		}
-	}
-	return m.RegainVote(ctx, mayStay, logger)
-}
-
 // isVoter reports whether this member is a voter. An earlier promotion may have succeeded, although this member has received an error or
 // has ended before the response.
 func (m Changer) isVoter() bool {

@@ -19,9 +19,6 @@ type Recorder struct {
 	states []*vfs.Mem // states[n] is the disk after n operations, just before the next one
 }
 
-// NewRecorder returns an empty disk.
-func NewRecorder() *Recorder { return record(vfs.NewMem()) }
-
 // record returns a Recorder that starts with the given disk, and changes it.
 func record(disk *vfs.Mem) *Recorder {
 	observed := vfs.NewFaulty(disk)

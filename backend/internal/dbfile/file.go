@@ -94,23 +94,6 @@ func (f *File) Scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte
 	return Scan(f.tx.Bucket(bucket.Bytes()), ahead, start, end, fn)
 }
 
-// ScanBackwards calls fn for all keys of a bucket, in descending order.
-//
-// Deprecated: use Scan, which reads ahead, or revision.ReadBounds to find the newest revision.
-func (f *File) ScanBackwards(bucket schema.Bucket, fn func(k, v []byte) error) error {
-	b := f.tx.Bucket(bucket.Bytes())
-	if b == nil {
-		return nil
-	}
-	c := b.Cursor()
-	for k, v := c.Last(); k != nil; k, v = c.Prev() {
-		if err := fn(k, v); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Path returns the path of the file.
 func (f *File) Path() string { return f.file.Name() }
 

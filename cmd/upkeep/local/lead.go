@@ -111,9 +111,6 @@ func withoutSettings(environ []string) []string {
 // Members returns all members in order, including the spare ones.
 func (c *Cluster) Members() []Member { return c.members.List() }
 
-// AddFlags adds flags for a member. They take effect at its next start.
-func (c *Cluster) AddFlags(number int, flags ...string) { c.members.Reconfigure(number, "", flags) }
-
 // Close stops all members.
 func (c *Cluster) Close() {
 	c.closing.Do(func() {

@@ -73,12 +73,6 @@ func Impossible(format string, args ...any) error {
 	return &Error{http.StatusNotImplemented, fmt.Sprintf(format, args...)}
 }
 
-// MissingMajority returns the error for a command that needs a majority of the members. missing describes each missing
-// member, such as "m1 is stopped".
-func MissingMajority(missing []string) error {
-	return Conflict("a majority of the members is missing: %s; bring them back with start, resume or join", strings.Join(missing, ", "))
-}
-
 func bad(format string, args ...any) error {
 	return &Error{http.StatusBadRequest, fmt.Sprintf(format, args...)}
 }

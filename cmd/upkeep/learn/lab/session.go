@@ -439,8 +439,3 @@ func (s *Session) Score() Score {
 	defer s.mu.Unlock()
 	return s.mu.score
 }
-
-// Skipped returns the number of skipped questions.
-//
-// Deprecated: use Score.
-func (s *Session) Skipped() int { return s.Score().Skipped }
