@@ -19,6 +19,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/tests/certs"
 )
 
@@ -142,8 +143,12 @@ func (p *proposals) last() *pb.InternalRaftRequest {
 }
 
 func startGuarded(t *testing.T, opts Options) (*harness, *fakeAuth, *proposals) {
+	return startGuardedWith(t, newFake(), opts)
+}
+
+func startGuardedWith(t *testing.T, f *fake, opts Options) (*harness, *fakeAuth, *proposals) {
 	t.Helper()
-	f, users, p := newFake(), newFakeAuth(), &proposals{}
+	users, p := newFakeAuth(), &proposals{}
 	deps := f.deps()
 	deps.Auth, deps.Proposer = users, p
 	return startWith(t, f, deps, opts), users, p
@@ -163,10 +168,7 @@ func TestEveryMethodChecksTheUser(t *testing.T) {
 	// AuthStatus and Authenticate need no user. LeaseKeepAlive and Watch are streams, which check the user of each request.
 	free := map[string]bool{"AuthStatus": true, "Authenticate": true, "LeaseKeepAlive": true, "Watch": true}
 	services := 0
-	server, err := NewServer(h.fake.deps(), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := NewNativeServer(h.fake.deps(), Options{}, grpcserver.Config{})
 	for service, info := range server.GetServiceInfo() {
 		if strings.HasPrefix(service, "grpc.") {
 			continue // health and reflection reveal no keys
@@ -372,9 +374,9 @@ func TestCertificateUsers(t *testing.T) {
 		{"disabled", false, "ann", nil, "", true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			h, _, p := startGuarded(t, Options{
-				CertificateUsers: test.certificates, ServerOptions: []grpc.ServerOption{grpc.Creds(credentials.NewTLS(member))},
-			})
+			f := newFake()
+			f.credentials = credentials.NewTLS(member)
+			h, _, p := startGuardedWith(t, f, Options{CertificateUsers: test.certificates})
 			shown := credentials.NewTLS(authority.Client(t, authority.Issue(t, certs.Spec{CommonName: test.subject})))
 			conn, err := grpc.NewClient("passthrough:///member", append(h.dialOptions(), grpc.WithTransportCredentials(shown))...)
 			if err != nil {

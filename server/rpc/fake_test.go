@@ -3,6 +3,7 @@ package rpc
 import (
 	"bytes"
 	"context"
+	"google.golang.org/grpc/credentials"
 	"io"
 	"slices"
 	"sort"
@@ -21,6 +22,8 @@ import (
 
 // fake implements all interfaces in Deps in memory. It is a single member without a log, whose store consists of maps.
 type fake struct {
+	credentials credentials.TransportCredentials // of the server; may be nil
+
 	hub *watch.Hub
 
 	learner, noLeader atomic.Bool

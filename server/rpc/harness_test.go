@@ -15,8 +15,6 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	//lint:ignore SA1019 NewServer needs it
-	"github.com/upkeep-kv/upkeep/server/grpcconn"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
@@ -37,24 +35,18 @@ func startWith(t *testing.T, f *fake, deps Deps, opts Options) *harness {
 	t.Helper()
 	h := &harness{fake: f, t: t, lis: bufconn.Listen(1 << 20)}
 	served := make(chan error, 1)
-	var stop func()
-	// Only the server of grpc-go takes ServerOptions.
-	if len(opts.ServerOptions) > 0 {
-		server := must(NewServer(deps, opts))(t)
-		stop = server.Stop
-		go func() { served <- server.Serve(grpcconn.NewListener(h.lis)) }()
-	} else {
-		server := NewNativeServer(deps, opts, grpcserver.Config{})
-		stop = server.Stop
-		go func() { served <- server.Serve(h.lis, nil) }()
+	if deps.LimitedKV == nil {
+		deps.LimitedKV = unlimited{deps.KV}
 	}
+	server := NewNativeServer(deps, opts, grpcserver.Config{Credentials: f.credentials})
+	go func() { served <- server.Serve(h.lis, nil) }()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	h.ctx = ctx
 	h.conn = must(grpc.NewClient("passthrough:///member", h.dialOptions()...))(t)
 	t.Cleanup(func() {
 		cancel()
 		h.conn.Close()
-		stop()
+		server.Stop()
 		// A short test can end before Serve has begun.
 		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			t.Error(err)

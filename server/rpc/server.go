@@ -71,9 +71,6 @@ func newService(deps Deps, opts Options) service {
 	if deps.Auth == nil {
 		deps.Auth = openToAll{}
 	}
-	if deps.LimitedKV == nil {
-		deps.LimitedKV = unlimited{deps.KV}
-	}
 	who := callers{auth: deps.Auth, certificates: opts.CertificateUsers}
 	log := clientLog{log: deps.Proposer, limits: deps.Limits, writers: deps.Writers, callers: who, headers: deps.Headers}
 	deps.Proposer = log

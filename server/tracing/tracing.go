@@ -4,6 +4,7 @@ package tracing
 import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/stats"
 )
 
 // Config contains the settings of a Tracer. All fields except InstanceID are required.
@@ -17,12 +18,9 @@ type Config struct {
 }
 
 // Tracer creates spans for calls and sends them. Its methods are safe for concurrent use.
-//
-// A Tracer should also have the method StatsHandler() stats.Handler, which returns the handler that ServerOption installs. Without it, a
-// member has to use the server of grpc-go, which needs more processor time than its own.
 type Tracer interface {
-	// ServerOption makes a gRPC server trace its calls.
-	ServerOption() grpc.ServerOption
+	// StatsHandler returns the handler that creates the spans.
+	StatsHandler() stats.Handler
 	// Close sends the remaining spans, for at most a few seconds, and stops the tracer.
 	Close()
 }

@@ -13,7 +13,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.uber.org/zap"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
 
 	"github.com/upkeep-kv/upkeep/server/tracing"
@@ -47,9 +46,6 @@ func Open(c tracing.Config) (tracing.Tracer, error) {
 		sdktrace.WithResource(resource.NewSchemaless(who...)),
 	)}, nil
 }
-
-// ServerOption makes a gRPC server trace its calls.
-func (t *tracer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(t.StatsHandler()) }
 
 // StatsHandler returns a handler that creates the spans.
 func (t *tracer) StatsHandler() stats.Handler {
