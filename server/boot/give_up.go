@@ -89,21 +89,15 @@ func (r *preflight) hasGoneOver(replies []reply, list []string) bool {
 	return processes > 0 && processes+c.lost > max(1, c.voters/2) && 2*c.present < c.voters
 }
 
-// hasMajority reports whether the answers show that a majority of the cluster runs. A member of Upkeep 0.3.0 does not verify that it still has a
-// leader, so two of them have to answer, unless it is the only voter.
+// hasMajority reports whether the answers show that a majority of the cluster runs.
 func (r *preflight) hasMajority(replies []reply) bool {
-	witnesses := map[uint64]bool{}
-	voters := slices.DeleteFunc(slices.Clone(r.members), func(m member.Member) bool { return m.IsLearner })
 	for _, a := range replies {
 		cluster := r.clusterID
 		if cluster == 0 && a.inList { // the ID of the cluster is unknown if it was only in the lost log
 			cluster = a.From.ClusterId
 		}
 		if joining.SpeaksFor(a.JoiningAnswer, cluster, r.record.Lineage) {
-			witnesses[a.From.MemberId] = true
-			if a.From.Thorough || len(witnesses) > 1 || len(voters) == 1 && witnesses[voters[0].ID] {
-				return true
-			}
+			return true
 		}
 	}
 	return false

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
@@ -79,9 +77,6 @@ func (m *Maintainer) catchUpWith(ctx context.Context, other *schedulepb.State) {
 	}
 }
 
-// errEarlierRelease means that a member cannot be asked for its replicated schedule.
-var errEarlierRelease = errors.New("it runs an earlier release")
-
 // scheduleOf returns the replicated schedule as a member has applied it.
 func (m *Maintainer) scheduleOf(ctx context.Context, id uint64) (*schedulepb.State, error) {
 	if id == m.member.ID {
@@ -94,11 +89,6 @@ func (m *Maintainer) scheduleOf(ctx context.Context, id uint64) (*schedulepb.Sta
 	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
 	defer cancel()
 	answer, err := peerpb.NewPeerClient(conn).Schedule(ctx, &peerpb.ScheduleRequest{Replicated: true})
-	// An earlier release returns its schedule in memory, with figures, or says that it has none.
-	code := status.Code(err)
-	if code == codes.FailedPrecondition || code == codes.Unimplemented || len(answer.GetMembers()) > 0 {
-		return nil, errEarlierRelease
-	}
 	return answer.GetSchedule(), err
 }
 
@@ -106,8 +96,8 @@ func (m *Maintainer) scheduleOf(ctx context.Context, id uint64) (*schedulepb.Sta
 func (m *Maintainer) awaitTask(ctx context.Context, task uint64) error {
 	for _, one := range m.member.State.Cluster.Members() {
 		for end := time.Now().Add(m.member.Config.RequestTimeout()); ; {
-			s, err := m.scheduleOf(ctx, one.ID)
-			if s.GetOpen().GetSequence() == task || errors.Is(err, errEarlierRelease) {
+			s, _ := m.scheduleOf(ctx, one.ID) // an error ends with the timeout
+			if s.GetOpen().GetSequence() == task {
 				break
 			}
 			if routine.Sleep(ctx, 100*time.Millisecond) != nil || time.Now().After(end) {

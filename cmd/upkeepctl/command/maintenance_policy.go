@@ -3,13 +3,11 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance/policy"
@@ -96,13 +94,6 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.members, "members", "", "members to promote, replace and remove: \"joined\" for those started with --join, or \"all\"")
 }
 
-var errEarlierRelease = errors.New("the member runs an earlier release, which ignores --retention and --quota: " +
-	"upgrade all members, or restart them with --auto-compaction-retention and --quota-backend-bytes")
-
-var errWouldDropRoom = errors.New("the member runs an earlier release, which would remove the retention and the " +
-	"quota from the policy: use the endpoint of an upgraded member or, after a rollback, run " +
-	cmdline.Ctl("maintenance policy reset") + " and set the other parts again")
-
 func newPolicySet(a *app) *cobra.Command {
 	var f policyFlags
 	cmd := &cobra.Command{
@@ -142,15 +133,7 @@ to the members that were started with --join or, if there are none, to all.`,
 			if err != nil {
 				return err
 			}
-			setsRoom := cmd.Flags().Changed("retention") || cmd.Flags().Changed("quota")
-			if setsRoom && !now.KnowsRetentionAndQuota {
-				return errEarlierRelease
-			}
 			changed := f.change(cmd, now)
-			// The request has the whole policy, and an earlier release stores only the parts that it knows.
-			if (changed.Retention != nil || changed.Quota != 0) && !now.KnowsRetentionAndQuota {
-				return errWouldDropRoom
-			}
 			remark, err := f.chooseMembers(ctx, cmd, c, now.Set.GetMembers() == nil, changed.Members)
 			if err != nil {
 				return err
@@ -158,11 +141,6 @@ to the members that were started with --join or, if there are none, to all.`,
 			r, err := c.SetPolicy(ctx, &upkeeppb.SetPolicyRequest{Policy: changed})
 			if err != nil {
 				return err
-			}
-			// With several endpoints, another member may have answered this call.
-			if p := r.Policy; p.GetQuota() != changed.Quota || changed.Retention != nil && p.Retention == nil {
-				return fmt.Errorf("%w. If either was stored, it may be lost; check that with %s",
-					errEarlierRelease, cmdline.Ctl("maintenance policy get"))
 			}
 			if err := c.out.PolicySet(r); err != nil {
 				return err

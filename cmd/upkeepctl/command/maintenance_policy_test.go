@@ -1,7 +1,6 @@
 package command
 
 import (
-	"context"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -9,11 +8,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
-	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
-	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
@@ -147,37 +143,6 @@ func TestRestoresAndThePolicy(t *testing.T) {
 		prints(t, c, "maintenance status", "Retention unlimited Quota 8.0 MiB")
 		if logged.FilterMessageSnippet("policy set --retention 1h").Len() != 1 {
 			t.Errorf("the copy has logged %v", logged.All())
-		}
-	})
-}
-
-// earlierRelease answers SetPolicy as 0.8.0 does. With mixed, GetPolicy is answered by a later release.
-type earlierRelease struct {
-	upkeeppb.UnimplementedUpkeepServer
-	mixed bool
-}
-
-func (e earlierRelease) GetPolicy(context.Context, *upkeeppb.GetPolicyRequest) (*upkeeppb.GetPolicyResponse, error) {
-	return &upkeeppb.GetPolicyResponse{Set: &schedulepb.Policy{Quota: 1 << 30}, KnowsRetentionAndQuota: e.mixed}, nil
-}
-
-func (earlierRelease) SetPolicy(context.Context, *upkeeppb.SetPolicyRequest) (*upkeeppb.SetPolicyResponse, error) {
-	return &upkeeppb.SetPolicyResponse{Policy: &schedulepb.Policy{}}, nil
-}
-
-func TestEarlierReleaseDoesNotSeemToAccept(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, n *network) {
-		for _, mixed := range []bool{false, true} {
-			server, l := grpc.NewServer(), n.listen()
-			upkeeppb.RegisterUpkeepServer(server, earlierRelease{mixed: mixed})
-			go server.Serve(l)
-			for _, flag := range []string{"--retention 0", "--quota 8GiB", "--settle 1s"} {
-				code, _, text := n.run(policySet+flag, "--endpoints", l.Addr().String())
-				if mustSay(t, text, "earlier release"); code == exitOK || strings.Contains(text, "stored") != mixed {
-					t.Errorf("%s ends with %d: %s", flag, code, text)
-				}
-			}
-			server.Stop()
 		}
 	})
 }

@@ -70,7 +70,7 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 		case m.isSucceededBy(a):
 			m.addSuccessor(&s, u, a)
 		case m.isSameCluster(a):
-			s.Runs = s.Runs || from.Thorough && takesWrites(from)
+			s.Runs = s.Runs || takesWrites(from)
 			s.HasRun = s.HasRun || from.Lineage != 0 && from.LogTerm != 1
 		case from.Lineage == m.ClusterID:
 			s.Awaited = s.Awaited || a.Awaited && from.HasLeader

@@ -20,7 +20,7 @@ type Witness struct {
 	ID           uint64
 	SaysRemoved  bool
 	SaysLeft     bool // an operator has removed this member
-	SaysReplaced bool // the cluster itself has removed this member; Upkeep 0.3.0 says neither
+	SaysReplaced bool // the cluster itself has removed this member
 	HasMajority  bool // a majority of its voters has answered it after the question had arrived
 	KnowsMore    bool // see the function KnowsMore
 }
@@ -67,8 +67,8 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 		default:
 			removed := contract.RefusalOf(a) == contract.Removed
 			witnesses = append(witnesses, Witness{
-				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && a.From.Thorough && !a.Left,
-				HasMajority: a.From.Thorough && SpeaksFor(a, m.ClusterID, m.Lineage()), KnowsMore: KnowsMore(a, m.Cluster.Members()),
+				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && !a.Left,
+				HasMajority: SpeaksFor(a, m.ClusterID, m.Lineage()), KnowsMore: KnowsMore(a, m.Cluster.Members()),
 			})
 		}
 	}
