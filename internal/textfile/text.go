@@ -6,36 +6,16 @@
 package textfile
 
 import (
-	"bytes"
-	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
-// Decode returns the text in the content of a file, which is UTF-8 or UTF-16, with or without a byte order mark.
+// Decode returns the text in the content of a file. A byte order mark selects UTF-16, and is not a part of the text.
 func Decode(content []byte) (string, error) {
-	// Without a byte order mark, UTF-16 is recognized by its first character, which must be in ASCII or Latin-1.
-	var unmarked transform.Transformer = transform.Nop
-	if len(content) >= 2 && content[0] == 0 {
-		unmarked = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder()
-	} else if len(content) >= 2 && content[1] == 0 {
-		unmarked = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
-	}
-	text, _, err := transform.Bytes(unicode.BOMOverride(unmarked), content)
-	if err != nil {
-		return "", err
-	}
-	wasUTF8 := bytes.HasSuffix(content, text)
-	for i, line := range Lines(string(text)) {
-		// The decoder of UTF-16 replaces invalid input, such as a line that a shell has appended in UTF-8.
-		if !utf8.ValidString(line) || strings.ContainsRune(line, 0) || !wasUTF8 && strings.ContainsRune(line, utf8.RuneError) {
-			return "", fmt.Errorf("line %d: the file is not UTF-8: save it in this encoding", i+1)
-		}
-	}
-	return strings.TrimLeft(string(text), "\ufeff"), nil
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	return string(text), err
 }
 
 // Lines splits a text at the line ends of Unix, Windows and old Macs.

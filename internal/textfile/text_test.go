@@ -8,13 +8,8 @@ import (
 )
 
 func TestDecode(t *testing.T) {
-	for _, content := range []string{"aé\n", "\ufeffaé\n", "\xff\xfea\x00\xe9\x00\n\x00", "\xfe\xff\x00a\x00\xe9\x00\n", "a\x00\xe9\x00\n\x00", "\x00a\x00\xe9\x00\n"} {
+	for _, content := range []string{"aé\n", "\ufeffaé\n", "\xff\xfea\x00\xe9\x00\n\x00", "\xfe\xff\x00a\x00\xe9\x00\n"} {
 		if text, err := Decode([]byte(content)); text != "aé\n" || err != nil {
-			t.Errorf("%q: %q, %v", content, text, err)
-		}
-	}
-	for _, content := range []string{"a\r\n\xe9", "\ufeffa\n\xe9", "ab\n\x00", "\xff\xfea\x00\n\x00m2\n"} {
-		if text, err := Decode([]byte(content)); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
 			t.Errorf("%q: %q, %v", content, text, err)
 		}
 	}

@@ -16,7 +16,6 @@
 package usersfile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -138,19 +137,16 @@ func readPrefixes(list textfile.Value) (prefixes []string, err error) {
 	return prefixes, nil
 }
 
-// readPassword returns the content of a file, without a byte order mark and the line break at its end. It converts only UTF-16, because a
+// readPassword returns the content of a file, without a byte order mark and the line break at its end. A
 // password may consist of any bytes.
 func readPassword(path string) (string, error) {
 	content, err := textfile.Read(path, textfile.Settings)
 	if err != nil {
 		return "", err
 	}
-	text := strings.TrimPrefix(string(content), "\ufeff")
-	// Without a byte order mark, UTF-16 is recognized only if half of the bytes are zero.
-	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || 2*bytes.Count(content, []byte{0}) == len(content) {
-		if text, err = textfile.Decode(content); err != nil {
-			return "", fmt.Errorf("%s: %w", path, err)
-		}
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	text = strings.TrimRight(text, "\r\n")
 	if len(text) == 0 || len(text) > mostPasswordBytes {

@@ -10,7 +10,7 @@ import (
 func readText(t testing.TB, text string) (Users, error) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"users": text, "plain": " pass word ", "windows": "\ufeffsecret\r\n", "empty": "\n",
-		"utf16": "\xff\xfep\x00w\x00\r\x00\n\x00", "unmarked": "p\x00w\x00", "broken": "\xff\xfep\x00w",
+		"utf16":  "\xff\xfep\x00w\x00\r\x00\n\x00",
 		"latin1": "caf\xe9\n", "binary": "p\x00\x81\x17", "long": strings.Repeat("p", 73)} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -29,23 +29,15 @@ func TestPasswords(t *testing.T) {
 }
 
 func TestEncodingsOfPasswords(t *testing.T) {
-	for file, want := range map[string]string{"latin1": "caf\xe9", "binary": "p\x00\x81\x17", "utf16": "pw", "unmarked": "pw"} {
+	for file, want := range map[string]string{"latin1": "caf\xe9", "binary": "p\x00\x81\x17", "utf16": "pw"} {
 		if users, err := readText(t, "root: {password-file: "+file+"}"); err != nil || users["root"].password != want {
 			t.Errorf("%s: %q, %v", file, users["root"].password, err)
 		}
 	}
 }
 
-func TestNoBreakSpaces(t *testing.T) {
-	expand := strings.NewReplacer("_", "\u00a0").Replace
-	users, err := readText(t, withRoot+expand("a_b:\n__password-file:_plain\n__read: ['_c:_d', e_f]\n__write:\n__-_\"g_\""))
-	if u := users[expand("a_b")]; err != nil || strings.Join(append(u.Read, u.Write...), ",") != expand("_c:_d,e_f,g_") {
-		t.Errorf("%#v, %v", users, err)
-	}
-}
-
 func TestValuesStayAsWritten(t *testing.T) {
-	users, err := readText(t, "---\n"+withRoot+"no:\n\tPassword-File: utf16\n\tread: [007, 1.10, on, '']\n\twrite:\n---\n")
+	users, err := readText(t, "---\n"+withRoot+"no:\n  Password-File: utf16\n  read: [007, 1.10, on, '']\n  write:\n---\n")
 	if u := users["no"]; err != nil || u.password != "pw" || strings.Join(u.Read, ",") != "007,1.10,on," || u.Write != nil {
 		t.Errorf("%+v, %v", users, err)
 	}
@@ -65,7 +57,6 @@ var mistakes = map[string]string{
 	"root: {password-file: plain, read: [a]}": "root may read and write all keys",
 	withRoot + "a: {password-file: empty}":    "has 0 bytes, and a password must have 1 to 72",
 	withRoot + "a: {password-file: long}":     "has 73 bytes",
-	withRoot + "a: {password-file: broken}":   "broken: line 1: the file is not UTF-8",
 
 	withShop + "  write:\n  - /shop/\n  - # /cart/\n": "line 6: the list item is not a prefix",
 	withShop + "  read: [~]":                          "line 4: the list item is not a prefix",

@@ -23,11 +23,10 @@ func (e *Error) Error() string { return fmt.Sprintf("%s:%d: %v", e.File, e.Line,
 func (e *Error) Unwrap() error { return e.Err }
 
 // Parse parses the text of a lab. Its error lists all mistakes, each as "NAME:LINE: MISTAKE", where NAME is the given
-// name of the file. The text is in UTF-8 or UTF-16, with or without a byte order mark.
+// name of the file. The text is in UTF-8, or in UTF-16 with a byte order mark.
 func Parse(name, text string) (*Lab, error) {
-	if decoded, err := textfile.Decode([]byte(text)); err == nil {
-		text = decoded
-	} else if strings.ContainsRune(text, 0) { // in other encodings, only some letters look wrong
+	text, err := textfile.Decode([]byte(text))
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	text = strings.Join(textfile.Lines(text), "\n")
