@@ -15,7 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -61,10 +61,10 @@ func TestOutcomeOfDefragmentation(t *testing.T) {
 			if outcome.Result != schedulepb.Outcome_DONE { // room.UselessCopy ignores other outcomes
 				t.Errorf("without a task, the result is %v", outcome.Result)
 			}
-			if got := maintenance.Parameter(outcome.Details, contract.DetailCompacted); got != "-1" {
+			if got := maintenance.Parameter(outcome.Details, room.DetailCompacted); got != "-1" {
 				t.Errorf("the compacted revision at the start is %q, want -1", got)
 			}
-			if got := maintenance.Parameter(outcome.Details, contract.DetailInUse); got == "" || got == "0" {
+			if got := maintenance.Parameter(outcome.Details, room.DetailInUse); got == "" || got == "0" {
 				t.Errorf("the size in use is %q", got)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/internal/replay"
 	"github.com/upkeep-kv/upkeep/tests/linearizability"
@@ -44,9 +45,9 @@ func (r *run) smallDisks(plan replay.Plan) *linearizability.History {
 		interval: oneOf(r.rng, 15*time.Millisecond, 100*time.Millisecond, time.Second),
 	}
 	l.keys = int(smallest/groupsOnDisk) / l.valueBytes
-	retention := config.Retention{Mode: config.CompactRevision, Revisions: retainedGroups}
+	retention := autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: retainedGroups}
 	if l.interval >= time.Second {
-		retention = config.Retention{Mode: config.CompactPeriodic, Period: retainedGroups * l.interval}
+		retention = autocompact.Retention{Mode: autocompact.CompactPeriodic, Period: retainedGroups * l.interval}
 	}
 	r.start(plan.Seed, []cluster.Option{
 		cluster.Members(oneOf(r.rng, 1, 3, 3, 3)),

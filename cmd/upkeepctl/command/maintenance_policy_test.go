@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -68,7 +69,7 @@ func TestRetentionOfThePolicy(t *testing.T) {
 		core, logged := observer.New(zap.WarnLevel)
 		c := cluster.Start(t, cluster.Members(1), cluster.LongRun(), cluster.Logger(zap.New(core)),
 			cluster.Configure(func(c *config.Config) {
-				c.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 2}
+				c.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 2}
 			}))
 		keeps := func(minutes int, least, most int64) {
 			t.Helper()

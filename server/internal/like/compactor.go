@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 )
 
@@ -21,7 +20,7 @@ const (
 
 // Compact compacts the history on etcd's schedule, until ctx ends. The schedule begins anew with each start of the member. Only the leader
 // compacts. After a failure, it tries again at its next opportunity.
-func Compact(ctx context.Context, cluster autocompact.Cluster, keep config.Retention) {
+func Compact(ctx context.Context, cluster autocompact.Cluster, keep autocompact.Retention) {
 	compact := func(rev int64) (done bool) {
 		return cluster.IsLeader() && (rev <= cluster.CompactRevision() ||
 			cluster.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d: retention is %s", rev, &keep)) == nil)

@@ -11,7 +11,6 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
 const (
@@ -24,19 +23,24 @@ const (
 	smallCost = 4 << 10
 )
 
+// Proposer adds a command to the log, and returns its result.
+type Proposer interface {
+	Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, error)
+}
+
 // Throttle returns a Proposer that limits the writes in flight by the spare space of the disks. No measurement shows a
 // write before it is applied, so concurrent writes would all pass Admit, and together take the reserve. A write
 // waits up to timeout for its turn.
 //
 // It does not count the writes through other members, or those whose clients have given up.
-func (g *Guard) Throttle(next rpc.Proposer, timeout time.Duration) rpc.Proposer {
+func (g *Guard) Throttle(next Proposer, timeout time.Duration) Proposer {
 	limit := func() int64 { return max(g.Disk.SpareBytes()/inFlightPart, leastInFlight) }
 	return throttle{guard: g, next: next, small: newInFlight(limit, timeout), large: newInFlight(limit, timeout)}
 }
 
 type throttle struct {
 	guard        *Guard
-	next         rpc.Proposer
+	next         Proposer
 	small, large *inFlight
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 )
 
 // Change is a change of the policy. Zero values change nothing.
@@ -51,7 +51,7 @@ func QuotaText(bytes int64) string {
 }
 
 // TimeText formats a duration as a value of --retention.
-func TimeText(d time.Duration) string { return (&config.Retention{Period: d}).String() }
+func TimeText(d time.Duration) string { return (&autocompact.Retention{Period: d}).String() }
 
 // SizeText formats a number of bytes with a unit.
 func SizeText(n int64) string {

@@ -4,7 +4,6 @@ import (
 	"strconv"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/internal/contract"
 )
 
 // UselessCopy reports whether a defragmentation would free nothing, whatever the estimate says. This is so if the last
@@ -20,11 +19,11 @@ func UselessCopy(last *schedulepb.Outcome, f *schedulepb.Figures) bool {
 	for _, detail := range last.Details {
 		n, err := strconv.ParseInt(detail.Value, 10, 64)
 		switch detail.Name {
-		case contract.DetailCompacted:
+		case DetailCompacted:
 			removed = removed || err != nil || n != f.CompactRevision
-		case contract.DetailStored:
+		case DetailStored:
 			removed = removed || f.Account.GetData()+f.Account.GetHistory() < percent(n, 99)
-		case contract.DetailInUse:
+		case DetailInUse:
 			freed = f.InUse < n && differ(n, f.InUse)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -67,14 +68,14 @@ func warningsOf(t *testing.T, c *cluster.Cluster) string {
 // detector gets only one way, because each takes minutes with it.
 func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 	for name, mode := range map[string]struct {
-		retention config.Retention
+		retention autocompact.Retention
 		least     time.Duration
 	}{
-		"no time":        {retention: config.Retention{Mode: config.CompactPeriodic}},
-		"no revisions":   {retention: config.Retention{Mode: config.CompactRevision}},
-		"a day":          {retention: config.Retention{Mode: config.CompactPeriodic, Period: 24 * time.Hour}},
-		"many revisions": {retention: config.Retention{Mode: config.CompactRevision, Revisions: 1000}},
-		"a minimum":      {config.Retention{Mode: config.CompactPeriodic, Period: 24 * time.Hour}, 5 * time.Hour},
+		"no time":        {retention: autocompact.Retention{Mode: autocompact.CompactPeriodic}},
+		"no revisions":   {retention: autocompact.Retention{Mode: autocompact.CompactRevision}},
+		"a day":          {retention: autocompact.Retention{Mode: autocompact.CompactPeriodic, Period: 24 * time.Hour}},
+		"many revisions": {retention: autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 1000}},
+		"a minimum":      {autocompact.Retention{Mode: autocompact.CompactPeriodic, Period: 24 * time.Hour}, 5 * time.Hour},
 	} {
 		if virtual.RaceDetector && name != "a day" {
 			continue

@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -77,7 +78,7 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
-				retention := config.Retention{Mode: config.CompactRevision, Revisions: test.revisions}
+				retention := autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: test.revisions}
 				c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota),
 					cluster.Configure(func(c *config.Config) { c.AutoCompaction = retention }))
 				m, pause := c.Leader(), 200*time.Millisecond

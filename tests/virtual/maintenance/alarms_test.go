@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -176,7 +177,7 @@ func TestAlarmOfARestoredSnapshot(t *testing.T) {
 func TestBothAlarms(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c, _ := fullMember(t, cluster.Configure(func(cfg *config.Config) {
-			cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+			cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 		}))
 		raise(t, c, 4711, pb.AlarmType_CORRUPT)
 		refuses(t, c.Leader(), "CORRUPT is raised for 1267 (not in the cluster)", commandRecover)
@@ -208,7 +209,7 @@ func TestRecoveryLeavesACorruptMember(t *testing.T) {
 func TestAlarmDuringRecovery(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c, _ := fullMember(t, cluster.Configure(func(cfg *config.Config) {
-			cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+			cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 		}))
 		run := recoverNow(t, c, 0, func() {
 			c.Wait("the first step", func() bool { return eventLines(c, schedulepb.Event_ENDED) != "" })

@@ -11,13 +11,14 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func keepsFiveRevisions() cluster.Option {
 	return cluster.Configure(func(cfg *config.Config) {
-		cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+		cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 	})
 }
 

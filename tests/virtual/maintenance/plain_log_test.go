@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -72,7 +73,7 @@ func TestRecoversFromNoSpaceWithPlainLog(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second), unchecked(), plain(), cluster.Quota(smallQuota), cluster.Upkeep(recovers),
 			cluster.Configure(func(cfg *config.Config) {
-				cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+				cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 			}))
 		if err := fill(c, false); err == nil || !strings.Contains(err.Error(), "database space exceeded") {
 			t.Fatalf("writes ended with %v", err)

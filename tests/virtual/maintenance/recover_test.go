@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -62,7 +63,7 @@ func TestRecoversFromNoSpace(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second), unchecked(), cluster.Quota(smallQuota), cluster.Upkeep(recovers),
 			cluster.Configure(func(cfg *config.Config) {
-				cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+				cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 			}))
 		if err := fillInPause(t, c); err == nil || !strings.Contains(err.Error(), "database space exceeded") {
 			t.Fatalf("writes ended with %v", err)
@@ -95,7 +96,7 @@ func TestRecoversWhileKeysAreDeleted(t *testing.T) {
 				c := cluster.Start(t, cluster.Heartbeat(5*time.Second), unchecked(), cluster.Quota(smallQuota),
 					cluster.Upkeep(func(u *config.Upkeep) { u.RecoverNoSpace = automatic }),
 					cluster.Configure(func(cfg *config.Config) {
-						cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+						cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 					}))
 				const deletions = 300
 				for i := range deletions {
@@ -188,7 +189,7 @@ func TestLiveKeysKeepTheAlarm(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second), unchecked(), cluster.Quota(smallQuota), cluster.Upkeep(recovers),
 			cluster.Configure(func(cfg *config.Config) {
-				cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 1}
+				cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 1}
 			}))
 		if err := fill(c, true); err == nil {
 			t.Fatal("no write exceeded the quota")
@@ -211,7 +212,7 @@ func TestRecoveryLeavesTimeForOtherTasks(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second), cluster.Quota(smallQuota),
 			cluster.Upkeep(func(u *config.Upkeep) { u.RecoverNoSpace, u.CheckInterval = true, time.Minute }),
 			cluster.Configure(func(cfg *config.Config) {
-				cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 1}
+				cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 1}
 			}))
 		c.Put("last", "v")
 		const deletions = 300

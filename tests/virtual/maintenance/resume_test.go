@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -14,7 +15,7 @@ import (
 func TestRevisionsAreKeptForAMinuteAfterRestarts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1), cluster.Configure(func(cfg *config.Config) {
-			cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
+			cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
 		}))
 		m := c.Leader()
 		for range 20 {

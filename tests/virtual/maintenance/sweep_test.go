@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -130,7 +131,7 @@ func keepsPromise(t *testing.T, c *cluster.Cluster, s shape, l layout) {
 	m := c.Leader()
 	s.write(t, m, 1)
 	m.Reconfigure(func(c *config.Config) {
-		c.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 1}
+		c.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 1}
 		c.Upkeep.RecoverNoSpace = true
 	})
 	c.Compact(m.Server().Revision())

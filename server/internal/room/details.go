@@ -1,4 +1,4 @@
-package contract
+package room
 
 // These details in the outcome of a defragmentation show later whether the content has changed. Earlier releases do not
 // record them.
