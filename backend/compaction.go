@@ -13,8 +13,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // Package mvcc decides which revisions a compaction deletes. This file commits the deletions, in chunks.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

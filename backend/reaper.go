@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // reaper closes transactions and files on its own goroutine. Closing them takes locks of bbolt,

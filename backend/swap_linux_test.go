@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 func TestSwapWhereFstatFailsAfterARename(t *testing.T) {

@@ -26,17 +26,17 @@
 // This package only compares and refuses. A student of etcd needs these three parts:
 //
 //	Does the write fit?         limit.go
-//	Who raises the alarm?       server/internal/nospace/guard.go
+//	Who raises the alarm?       server/maintenance/nospace/guard.go
 //	Who refuses afterwards?     Alarms.Check in alarms.go
 //
-// Alarms.Check refuses in two places: server/proposal/log.go keeps a put out of the Raft log during an alarm, and
-// server/apply/machine.go refuses a put that was already in flight.
+// Alarms.Check refuses in two places: server/state/proposal/log.go keeps a put out of the Raft log during an alarm, and
+// server/state/apply/machine.go refuses a put that was already in flight.
 //
 // Upkeep adds the others:
 //
-//	Is the disk nearly full?    server/internal/nospace/disk.go, which raises the same alarm
-//	What would make room?       server/internal/room
-//	Who acts before an alarm?   server/internal/nospace/wait.go, backend/quota.go, server/maintainer/room*.go
+//	Is the disk nearly full?    server/maintenance/nospace/disk.go, which raises the same alarm
+//	What would make room?       quota/room
+//	Who acts before an alarm?   server/maintenance/nospace/wait.go, backend/quota.go, server/maintenance/executor/room*.go
 //	Who acts after it?          server/maintenance/recover.go
-//	Who warns?                  server/internal/forecast
+//	Who warns?                  quota/forecast
 package quota

@@ -9,9 +9,9 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server/maintainer"
-	"github.com/upkeep-kv/upkeep/server/member"
-	"github.com/upkeep-kv/upkeep/server/replica"
+	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
 // The methods in this file are for code in the same process: package main and tests. Clients and peers use the gRPC services.
@@ -33,7 +33,7 @@ func (s *Server) ID() uint64 { return s.id }
 func (s *Server) Leader() uint64 { return s.node.Lead() }
 
 // Members returns the members of the cluster, as this member has applied the changes of the membership.
-func (s *Server) Members() []member.Member { return s.replica.Cluster.Members() }
+func (s *Server) Members() []membership.Member { return s.replica.Cluster.Members() }
 
 // Revision returns the newest revision that this member has applied.
 func (s *Server) Revision() int64 { return s.replica.Store.Revision() }
@@ -55,7 +55,7 @@ func (s *Server) Replica() *replica.State { return &s.replica }
 func (s *Server) UnderMaintenance() bool { return s.maintainer.Defragmenting() }
 
 // Alarms returns the cluster's alarms as this member has applied them.
-func (s *Server) Alarms() []*pb.AlarmMember { return maintainer.AlarmMembers(s.replica.Alarms) }
+func (s *Server) Alarms() []*pb.AlarmMember { return executor.AlarmMembers(s.replica.Alarms) }
 
 // Figures returns the sizes, progress and health of this member, which the leader uses to plan maintenance.
 func (s *Server) Figures() *schedulepb.Figures { return s.maintainer.Figures() }
@@ -77,7 +77,7 @@ func (s *Server) HashKV(ctx context.Context, rev int64) (mvcc.HashKVResult, erro
 }
 
 // JobProgress is the progress of one maintenance job.
-type JobProgress = maintainer.JobProgress
+type JobProgress = executor.JobProgress
 
 // MaintenanceProgress returns the maintenance jobs that are running on this member, oldest first.
 func (s *Server) MaintenanceProgress() []JobProgress { return s.observers.Jobs.List() }

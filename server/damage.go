@@ -5,18 +5,18 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/server/internal/healing"
-	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 )
 
-// This file connects the parts that deal with a damaged database. Package healing has the rules.
+// This file connects the parts that deal with a damaged database. Package repair has the rules.
 
 // openHealer opens the healer, unless the member behaves like etcd.
 func (s *Server) openHealer(a lifetime.Attempt) {
 	if s.cfg.likeEtcd() {
 		return
 	}
-	s.healer = healing.New(healing.Config{
+	s.healer = repair.NewHealer(repair.HealerConfig{
 		ID: s.id, State: &s.replica, Node: s.node, Logger: s.logger, MayRebuild: s.cfg.RebuildFromPeers,
 		Repaired: cmp.Or(a.Damage, a.Replaced), StartAgain: s.watchdog().ReplayLog,
 	})

@@ -2,7 +2,7 @@
 //
 // # Layers
 //
-// A package may import its own layer and those below it. tests/internal/tidy enforces this.
+// A package may import its own layer and those below it. tests/lint/tidy enforces this.
 //
 //	api           faces clients, peers and monitoring
 //	              ports: listen, endpoints; gRPC: grpcserver, grpcconn, rpc, services, serving, nospace, like;
@@ -34,7 +34,7 @@
 // Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (loops.go).
 // After that it serves clients, and the channel that [Server.Ready] returns is closed.
 //
-// A client's put arrives in server/rpc, which calls the parts that services.go names: nospace checks the quota,
+// A client's put arrives in server/api/rpc, which calls the parts that services.go names: nospace checks the quota,
 // and proposal blocks until the command has been applied to replica.
 //
 // [Server.Close] transfers leadership, makes clients reconnect to m2 or m3, and closes the parts in roughly the reverse order.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
+	"github.com/upkeep-kv/upkeep/quota/room"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
-	"github.com/upkeep-kv/upkeep/server/internal/room"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
 // MigrateOptions are the options of Migrate.
@@ -70,7 +70,7 @@ func warnOfLearners(ctx context.Context, path string, opts MigrateOptions) error
 		return err
 	}
 	defer file.Close()
-	members := member.New(0, 0)
+	members := membership.New(0, 0)
 	if err := members.Load(file.Scan); err != nil {
 		return err
 	}

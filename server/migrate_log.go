@@ -11,8 +11,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/server/boot"
-	"github.com/upkeep-kv/upkeep/server/replica"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
 // This file replaces the log of a stopped member with one that etcd can read.

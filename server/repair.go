@@ -3,16 +3,16 @@ package server
 import (
 	"context"
 
-	"github.com/upkeep-kv/upkeep/server/rebuild"
-	"github.com/upkeep-kv/upkeep/server/restore"
-	"github.com/upkeep-kv/upkeep/server/upkeep"
+	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 )
 
 // RebuildOptions are the options of Rebuild.
-type RebuildOptions = rebuild.Options
+type RebuildOptions = repair.Options
 
 // RebuildResult is the result of Rebuild.
-type RebuildResult = rebuild.Result
+type RebuildResult = repair.Result
 
 // RestoreOnlineOptions are the options of RestoreOnline.
 type RestoreOnlineOptions = restore.Options
@@ -30,5 +30,5 @@ func (s *Server) Rebuild(ctx context.Context, o RebuildOptions) (RebuildResult, 
 // maintenance task: the call blocks until no other task is open, or until ctx ends, and no other task starts while it runs.
 func (s *Server) RestoreOnline(ctx context.Context, o RestoreOnlineOptions) (RestoreOnlineResult, error) {
 	result, err := s.maintainer.Restore(ctx, o)
-	return result, upkeep.CallError(err)
+	return result, admin.CallError(err)
 }

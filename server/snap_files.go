@@ -7,14 +7,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/cluster/peers"
 	"github.com/upkeep-kv/upkeep/server/metrics"
-	"github.com/upkeep-kv/upkeep/server/peers"
-	"github.com/upkeep-kv/upkeep/server/schedule"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/schedule"
 )
 
 // purgeInterval is the interval at which superseded files are removed. Source: etcd.
@@ -27,7 +27,7 @@ type snapFiles struct {
 	Dir      string
 	InPlace  func() error // returns an error if Dir may be the directory of another member
 	Keep     int          // value of --max-snapshots; 0 keeps all files
-	Cluster  *member.Cluster
+	Cluster  *membership.Cluster
 	Schedule *schedule.State
 	Images   *peers.Images
 	Ready    <-chan struct{} // closed when this member has applied all entries that were in its log at the start

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // Clients that connect while a member reads its data directory must not be refused, because they would try again only after a second or more.

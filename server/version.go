@@ -1,6 +1,6 @@
 package server
 
-import "github.com/upkeep-kv/upkeep/internal/dataversion"
+import "github.com/upkeep-kv/upkeep/backend/dataversion"
 
 // The versions that this program reports.
 const (

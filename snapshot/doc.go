@@ -27,7 +27,7 @@
 // authenticate again. The revision is that of the snapshot, unless an option raises or lowers it. RestorePlan.changeAll
 // in restore_db.go changes the database. The first start then drops the policy's destination of backups and, if the
 // copy has history, its retention, unless the cluster takes the place of the original; see Detach in
-// server/backups/restored.go.
+// server/maintenance/backups/restored.go.
 //
 // The file formats are those of etcd. This package can restore snapshots saved by etcdctl, and etcd and etcdutl can use
 // the snapshots and data directories that it creates.

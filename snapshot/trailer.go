@@ -10,7 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // The size of every database is a multiple of sectorBytes. So the size of a file shows whether it has a trailer.

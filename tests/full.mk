@@ -9,7 +9,7 @@ $(foreach part,$(INTEROP_PARTS),$(eval $(part).packages = ./tests/e2e/$(subst in
 .PHONY: full-interop
 full-interop: $(addprefix full-,$(INTEROP_PARTS))
 
-# These parts run packages of tests in their long form. tests/longrun divides SECONDS among the random tests.
+# These parts run packages of tests in their long form. tests/support/longrun divides SECONDS among the random tests.
 LONG_PARTS  := code virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
 FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) libraries dist laptop cross vet simulate fuzz prove-1 prove-2

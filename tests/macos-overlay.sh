@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes DIR/overlay.json, with which Go on Linux compiles programs that behave more like those for a Mac:
 #
-#   tests/macos-overlay.sh /tmp/mac && go test -vet=off -overlay /tmp/mac/overlay.json ./internal/harness/links
+#   tests/macos-overlay.sh /tmp/mac && go test -vet=off -overlay /tmp/mac/overlay.json ./harness/links
 set -euo pipefail
 mkdir -p "${1:?give a directory for the overlay}"
 out=$(realpath "$1")
@@ -44,7 +44,7 @@ edit net/sock_posix.go 's|^//go:build (.*)|//go:build !linux \&\& (\1)|'
 files() {
   local each='{{$.Dir}}/{{println .}}{{end}}'
   GOOS=$1 go list -find -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... |
-    grep -Ev '/backend/vfs/os_(linux|darwin)\.go$' | sort
+    grep -Ev '/internal/vfs/os_(linux|darwin)\.go$' | sort
 }
 files linux >"$out/linux"
 files darwin >"$out/darwin"

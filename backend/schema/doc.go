@@ -26,7 +26,7 @@
 //	                 scheduledCompactRev            revision: compaction was requested up to this one
 //	               - storageVersion                 3.7.0; absent in files of etcd 3.5
 //	               - term                           uint64: term of the entry at consistent_index
-//	upkeep         - auth/token/ + SHA-256          time, seal and user of a simple token; see server/auth
+//	upkeep         - auth/token/ + SHA-256          time, seal and user of a simple token; see server/state/auth
 //	               - auth/uses                      when simple tokens were last used
 //	               - damage/mark                    a random text; if db.seal has it, its damage is in this database
 //	               - index/checkpoints              IDs, 16 bytes each, of the checkpoint files that match this database
@@ -65,5 +65,5 @@
 // # Where encodings are defined
 //
 // This package encodes names, numbers, IDs and revisions. Messages are encoded by their types in proto, and JSON by its types in
-// server/member and server/apply.
+// server/state/membership and server/state/apply.
 package schema

@@ -16,7 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
 // The example prints the database after a few log entries. Bytes that are not text are printed in hexadecimal.
@@ -31,11 +31,11 @@ func Example() {
 	check(err)
 	leases, err := lease.Open(db, lease.Config{})
 	check(err)
-	cluster, alarms := member.New(1, 1), &quota.Alarms{}
+	cluster, alarms := membership.New(1, 1), &quota.Alarms{}
 
 	entry := db.Begin()
-	b := member.Member{ID: 0xb, PeerURLs: []string{"http://b:2380"}}
-	cluster.Apply(entry, member.Change{Type: raftpb.ConfChangeAddNode, Member: b})
+	b := membership.Member{ID: 0xb, PeerURLs: []string{"http://b:2380"}}
+	cluster.Apply(entry, membership.Change{Type: raftpb.ConfChangeAddNode, Member: b})
 	cluster.SetVersion(entry, "3.7.0")
 	entry.Commit(5, 2) // index 5, term 2
 

@@ -3,7 +3,7 @@
 //	upkeep                              run a cluster of one on ports 2379 and 2380, with its data in default.etcd
 //	upkeep --name m1 --data-dir /data   run a member; flags, environment and config file are those of etcd, see package server/config
 //	upkeep local                        run a whole cluster on this machine, see package cmd/upkeep/local
-//	upkeep local --virtual              the same in virtual time, for tests in any language, see package internal/harness/engine
+//	upkeep local --virtual              the same in virtual time, for tests in any language, see package harness/engine
 //	upkeep learn 1.1                    play a lesson on a separate small cluster, see package cmd/upkeep/learn
 //	upkeep help, upkeep version         the same as --help and --version
 //	upkeep completion bash              print a script that completes commands and flags, see package cmd/upkeep/commandline

@@ -19,20 +19,20 @@ import (
 	"golang.org/x/term"
 	"google.golang.org/grpc/experimental"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/commandline"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
 	"github.com/upkeep-kv/upkeep/internal/child"
 	"github.com/upkeep-kv/upkeep/internal/timers"
+	"github.com/upkeep-kv/upkeep/internal/tty"
 	"github.com/upkeep-kv/upkeep/proto/buffers"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 func main() {
-	window.EnableEscapeCodes()
+	tty.EnableEscapeCodes()
 	args := wordsAsFlags(os.Args[1:])
 	if len(args) > 0 {
 		switch args[0] {

@@ -16,11 +16,11 @@ import (
 
 	"go.uber.org/zap"
 
-	_ "github.com/upkeep-kv/upkeep/internal/testenv"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	_ "github.com/upkeep-kv/upkeep/tests/support/testenv"
 )
 
 // mainVariable is the environment variable that makes TestMain run main. TestMain does not remove it, because upkeep

@@ -15,13 +15,13 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/experimental"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
+	"github.com/upkeep-kv/upkeep/internal/tty"
 	"github.com/upkeep-kv/upkeep/proto/buffers"
 )
 
 func main() {
-	window.EnableEscapeCodes()
+	tty.EnableEscapeCodes()
 	experimental.SetDefaultBufferPool(&buffers.Pool{}) // halves the processor time for saving a snapshot
 	cobra.EnablePrefixMatching = true                  // allows `upkeepctl mem li`, as etcdctl does
 	os.Exit(command.RunAs(os.Args[0], os.Args[1:], os.Stdin, os.Stdout, os.Stderr))

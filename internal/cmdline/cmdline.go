@@ -23,7 +23,6 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/internal/printable"
-	"github.com/upkeep-kv/upkeep/internal/shellword"
 )
 
 // program begins each command.
@@ -65,7 +64,7 @@ func Word(text string) string {
 	name := flagName.FindString(text)
 	text = text[len(name):]
 	if printable.Line(text) == text && !strings.Contains(text, "`") {
-		return name + shellword.Quote(text)
+		return name + ShellWord(text)
 	}
 	var escaped strings.Builder
 	for _, b := range []byte(text) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // On Linux, this test needs tests/laptop.sh to show a difference from Listen.

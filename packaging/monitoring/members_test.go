@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

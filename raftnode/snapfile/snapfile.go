@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/leftover"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/snappb"
 )
 
@@ -168,7 +168,7 @@ func Purge(fs vfs.FS, dir string, keep int) (removed []string, err error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		if leftover.Is(e.Name()) && strings.HasSuffix(e.Name(), suffix) {
+		if datadir.IsTemporary(e.Name()) && strings.HasSuffix(e.Name(), suffix) {
 			doomed = append(doomed, e.Name())
 		}
 	}

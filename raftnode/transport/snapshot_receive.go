@@ -24,9 +24,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
@@ -101,7 +101,7 @@ type transfer struct {
 }
 
 // imageFile is the name of a received image in the snapshot directory, until its recipient moves it. The next start
-// removes it; see package leftover.
+// removes it; see package datadir.
 const imageFile = "tmp-image"
 
 // SnapshotFile returns the name of a received database in the snapshot directory.

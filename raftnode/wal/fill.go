@@ -1,6 +1,6 @@
 package wal
 
-import "github.com/upkeep-kv/upkeep/backend/vfs"
+import "github.com/upkeep-kv/upkeep/internal/vfs"
 
 // File systems record which allocated space has never been written. The first write to such space changes that record. So fdatasync must
 // also commit the file system's journal, which may include changes of other files, such as the copy of a defragmentation. To avoid this,

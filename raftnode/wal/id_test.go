@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 )
 

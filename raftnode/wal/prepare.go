@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // preparer allocates the next segment in advance, so that the log only has to rename it. Shortly before the segment is needed, the preparer

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // crashingFS simulates a crash: after a number of changes to the directory, all further ones fail.

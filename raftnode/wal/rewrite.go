@@ -3,7 +3,7 @@ package wal
 import (
 	"bytes"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // After a failed sync, the kernel may keep the data in its cache, but no longer try to write it. The next process then

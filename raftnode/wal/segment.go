@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/walname"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // DefaultSegmentBytes is the segment size of etcd, which allocates this space in advance and starts a new segment when it is used up.
@@ -35,10 +35,10 @@ type sizedSegment struct {
 	bytes int64
 }
 
-func (s segment) name() string { return walname.Format(s.seq, s.first) }
+func (s segment) name() string { return datadir.SegmentName(s.seq, s.first) }
 
 func parseSegment(name string) (segment, bool) {
-	seq, first, ok := walname.Parse(name)
+	seq, first, ok := datadir.ParseSegmentName(name)
 	return segment{seq, first}, ok
 }
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 	"gopkg.in/natefinch/lumberjack.v2"
 
-	"github.com/upkeep-kv/upkeep/server/logtext"
+	"github.com/upkeep-kv/upkeep/internal/logtext"
 )
 
 // logAuto is the log format that depends on whether the output is a terminal.

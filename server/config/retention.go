@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 )
 
 // ParseRetention parses --auto-compaction-mode and --auto-compaction-retention. A number without a unit means hours in mode periodic, and

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/schedule"
+	"github.com/upkeep-kv/upkeep/server/state/schedule"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/schedule"
+	"github.com/upkeep-kv/upkeep/server/state/schedule"
 )
 
 // ErrNoSchedule means that there is no leader, so the schedule cannot be changed.

@@ -10,7 +10,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/schedule"
+	"github.com/upkeep-kv/upkeep/server/state/schedule"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/weekly"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/maintenance/rule"
-	"github.com/upkeep-kv/upkeep/server/maintenance/window"
+	"github.com/upkeep-kv/upkeep/server/config/rule"
 )
 
 // The parameters of defragmentation runs and of the tasks in them.
@@ -45,7 +45,7 @@ func (DefragPlanner) Plan(in PlanInput) []Proposal {
 	if err != nil {
 		return nil // cannot happen: rules and windows are checked when the policy is set
 	}
-	open, err := window.Parse(policy.Window)
+	open, err := weekly.Parse(policy.Window)
 	if err != nil {
 		return nil
 	}
@@ -206,7 +206,7 @@ func (d *defragSteps) move(leader *schedulepb.Figures) (Proposal, bool) {
 }
 
 // blocked checks the conditions that block the whole plan. If one applies, it sets the reason on all steps. It returns the steps.
-func (d *defragSteps) blocked(open window.Window) []Proposal {
+func (d *defragSteps) blocked(open weekly.Window) []Proposal {
 	reason, next := Gate(d.in), time.Time{}
 	if reason == "" && !open.Open(d.in.Now) {
 		reason, next = fmt.Sprintf("outside of the window %s", open), open.Next(d.in.Now)
@@ -238,7 +238,7 @@ func planDefragRun(in PlanInput) []Proposal {
 	for _, f := range inTurn(left) {
 		plan.defrag(f, "on demand; "+FreeText(f), compactFirst)
 	}
-	return plan.blocked(window.Window{})
+	return plan.blocked(weekly.Window{})
 }
 
 // inRun reports whether a run contains a successful task of a kind.

@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/state/contract"
 )
 
 // The parameters of MEMBERS tasks: the hexadecimal IDs of the member to remove, and of the learner that becomes a voter. A task with both

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/internal/room"
+	"github.com/upkeep-kv/upkeep/quota/room"
 )
 
 // Settling returns the time until the end of the pause after the last task. If the pause has ended, the result is 0 or negative.

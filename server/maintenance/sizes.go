@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/internal/room"
+	"github.com/upkeep-kv/upkeep/quota/room"
 )
 
 // copyOf returns the prospect of a defragmentation of one member.

@@ -18,8 +18,8 @@ import (
 	"github.com/prometheus/common/model"
 	"google.golang.org/grpc/codes"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // used returns metrics that have each been used once, with distinct values where possible.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // partPrefix is the prefix of files that are being written. They are not listed.

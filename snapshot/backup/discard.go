@@ -3,7 +3,7 @@ package backup
 import (
 	"os"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // discarder is a Source that can remove a large file at once, and free its space in the background. Without one, a

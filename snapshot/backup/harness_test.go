@@ -17,7 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
-	"github.com/upkeep-kv/upkeep/server/backups"
+	"github.com/upkeep-kv/upkeep/server/maintenance/backups"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )

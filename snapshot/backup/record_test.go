@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 

@@ -19,9 +19,9 @@ import (
 
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
-	"github.com/upkeep-kv/upkeep/tests/certs"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // ErrNoRoom is returned if the disk has too little free space for a restore.

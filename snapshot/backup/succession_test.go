@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
-	"github.com/upkeep-kv/upkeep/tests/adoption/recorded"
+	"github.com/upkeep-kv/upkeep/tests/support/recorded"
 )
 
 // take lets a cluster take a backup and apply its retention, a second later.

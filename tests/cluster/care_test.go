@@ -11,7 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -121,9 +121,9 @@ func loseOne(t *testing.T) *cluster.Cluster {
 	id := lost.Server().ID()
 	lost.Kill()
 	c.WaitFor(2*replaceAfter, "the removal of m2", func() bool {
-		return !slices.ContainsFunc(c.Member(0).Server().Members(), func(m member.Member) bool { return m.ID == id })
+		return !slices.ContainsFunc(c.Member(0).Server().Members(), func(m membership.Member) bool { return m.ID == id })
 	})
-	if !slices.ContainsFunc(c.Member(0).Server().Members(), func(m member.Member) bool { return m.IsLearner }) {
+	if !slices.ContainsFunc(c.Member(0).Server().Members(), func(m membership.Member) bool { return m.IsLearner }) {
 		t.Fatal("the standby was promoted before the lost voter was removed")
 	}
 	c.Forget(lost)

@@ -10,9 +10,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/tlsconfig"
-	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/server/config/tlsconfig"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

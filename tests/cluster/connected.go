@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 )
 
 // connected returns the reachable members that can exchange messages with a majority of the voters and with the leader.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/tlsconfig"
-	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/server/config/tlsconfig"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/machine"
+	"github.com/upkeep-kv/upkeep/harness/machine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -275,7 +275,7 @@ func TestJoinedMembersExchangeAddresses(t *testing.T) {
 				}
 				c.Wait("the new addresses", func() bool {
 					return !slices.ContainsFunc(c.Members(), func(m *cluster.Member) bool {
-						return !slices.ContainsFunc(m.Server().Members(), func(one member.Member) bool {
+						return !slices.ContainsFunc(m.Server().Members(), func(one membership.Member) bool {
 							return one.ID == m.Server().ID() && slices.Equal(one.PeerURLs, []string{m.PeerURL()})
 						})
 					})

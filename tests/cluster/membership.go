@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

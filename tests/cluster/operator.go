@@ -6,7 +6,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 )
 
 // group is the fleet.Group of a cluster. Unlike a fleet.Fleet, it knows partitions with any sides.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/stall"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
 // Stall stops one stage of the member for the given time, or until EndStalls, Stop or Kill. Its other stages continue.
@@ -45,7 +45,7 @@ func (m *Member) excuseRemoved() {
 	}
 	for _, other := range *listed {
 		s := other.Server()
-		if s != nil && !slices.ContainsFunc(own.Members(), func(one member.Member) bool { return one.ID == s.ID() }) {
+		if s != nil && !slices.ContainsFunc(own.Members(), func(one membership.Member) bool { return one.ID == s.ID() }) {
 			other.excuseTask()
 		}
 	}

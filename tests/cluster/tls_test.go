@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server/tlsconfig"
-	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/server/config/tlsconfig"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

@@ -26,5 +26,5 @@
 //
 // Seed 0 loses everything that was not synced. Seed 1 loses nothing. vfs.Mem.CrashClone describes what the other seeds do.
 //
-// The bbolt file of a member is not written through backend/vfs. kill_test.go tests it by killing real processes.
+// The bbolt file of a member is not written through internal/vfs. kill_test.go tests it by killing real processes.
 package crash

@@ -18,12 +18,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 const childEnv = "UPKEEP_TEST_CRASH_MEMBER"
@@ -48,7 +48,7 @@ func valueAt(index uint64) []byte {
 	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, index*0x9e3779b97f4a7c15), 1+int(index%40))
 }
 
-// open starts the member as server/boot does. It finishes an interrupted state transfer and applies the entries that
+// open starts the member as server/cluster/boot does. It finishes an interrupted state transfer and applies the entries that
 // the database lacks.
 func open(t *testing.T, dir string) *killed {
 	k := &killed{t: t, dir: dir}

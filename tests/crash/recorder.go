@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // Recorder is a disk in memory that keeps a copy of each of its states. It is safe for concurrent use.

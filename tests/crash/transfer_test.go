@@ -17,7 +17,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
@@ -53,7 +53,7 @@ func appliedOf(file []byte) (uint64, error) {
 }
 
 // receivingMember is a member that receives state transfers, reduced to its log and its directory. It installs state
-// transfers in the same order as raftnode/append.go and server/apply: write a record to the log and sync it, rename the
+// transfers in the same order as raftnode/append.go and server/state/apply: write a record to the log and sync it, rename the
 // file, sync the directory, release the old log.
 type receivingMember struct {
 	disk *Recorder
@@ -89,7 +89,7 @@ func (m *receivingMember) InstallSnapshot(msg *raftpb.Message, file string) erro
 	return nil
 }
 
-// bootAfterTransfer performs the steps of server/boot at the start of a member, on the files of this test.
+// bootAfterTransfer performs the steps of server/cluster/boot at the start of a member, on the files of this test.
 func bootAfterTransfer(disk vfs.FS) (applied uint64, err error) {
 	file, err := vfs.ReadFile(disk, dbPath)
 	if err == nil {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 func must(t testing.TB, err error) {

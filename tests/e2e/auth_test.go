@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 const (

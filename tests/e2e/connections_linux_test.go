@@ -16,9 +16,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/executable"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/executable"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // segmentMB is more than the size of a log segment, in MiB.

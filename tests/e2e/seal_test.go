@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // After a clean stop, a member with a large database starts before it has checked all pages. If it then finds damage,

@@ -21,7 +21,7 @@
 //
 // # What the models exclude
 //
-// members.pml checks the four rules in server/internal/lineage, and the tests show that each is needed. This
+// members.pml checks the four rules in server/cluster/lineage, and the tests show that each is needed. This
 // model and lost_log.pml exclude some orders of events, in which a cluster can lose writes. docs/troubleshooting.md
 // warns operators of them; update it when you change the models. members.pml also leaves out
 // the step in which a member that was left behind joins the cluster that --force-new-cluster has created.
@@ -55,5 +55,5 @@
 //
 // Pre-votes, changes of the voters, the readmission of a member that lost its log, and the contents of entries are not checked. The models have no
 // terms after 7 and no entries after 60, so only the first part of a simulation is replayed. No recordings are replayed on members and founding;
-// the tests of server/internal/joining run that code with random orders of events.
+// the tests of server/cluster/joining run that code with random orders of events.
 package models

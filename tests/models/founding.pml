@@ -1,5 +1,5 @@
 /*
- * A cluster that looks after its own members: server/internal/joining, server/maintenance/members.go, server/membership/replace.go
+ * A cluster that looks after its own members: server/cluster/joining, server/maintenance/members.go, server/cluster/reconfig/replace.go
  *
  * Machines 1, 2 and 3 are started with --join and the same list. They ask each other until they can found a cluster. Machine 4 joins this
  * cluster as a standby, and replaces a lost voter. At any time, a machine may stop, return, or lose its disk. The model checks:

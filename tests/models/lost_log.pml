@@ -1,5 +1,5 @@
 /*
- * A member that lost its log: server/selfcheck/lost_log.go
+ * A member that lost its log: server/cluster/selfcheck/lost_log.go
  *
  * Every member publishes through the log how far its own log reaches. Each peer begins its stream with the position that it has applied
  * (hello), and sends later ones before any other message. A member refuses a position after the end of the log with which it started, and

@@ -1,9 +1,9 @@
 /*
- * A cluster that knows its own members: server/selfcheck/removal.go, raftnode/transport/addressee.go, server/boot, server/internal/joining
+ * A cluster that knows its own members: server/cluster/selfcheck/removal.go, raftnode/transport/addressee.go, server/cluster/boot, server/cluster/joining
  *
  * Machines 1, 2 and 3 are the voters of a cluster, and machine 4 has no data. Disks are lost, damaged, copied and restored, a stranger gets the
  * address of a voter, and the flags for forcing a new cluster stay in the settings of machine 1.
- * The four rules in the comment of server/internal/lineage are marked below. The model checks:
+ * The four rules in the comment of server/cluster/lineage are marked below. The model checks:
  *
  *   WRITES    A cluster that has the disks of a majority of its voters never loses this majority because a member sets its data aside.
  *   VOTER     A voter never counts as answering because another machine has its address, or another cluster has its ID.

@@ -1,10 +1,10 @@
 /*
- * The plain log: server/proposal/plain_log.go, raftnode/plain.go and compact.go
+ * The plain log: server/state/proposal/plain_log.go, raftnode/plain.go and compact.go
  *
  * etcd exits when it applies an entry that exists only in Upkeep. A client requests a plain log before a member changes to etcd. The request
  * is an entry in the log, too. Once a leader has applied it, the leader appends only entries that etcd understands; until then, it may append
  * others. Each member removes these others from its log once they are in its database. The member that received the request asks all members
- * twice whether they have done so (server/maintainer/plain_log.go). After that, any member may change to etcd. The model checks:
+ * twice whether they have done so (server/maintenance/executor/plain_log.go). After that, any member may change to etcd. The model checks:
  *
  *   ETCD   No member of etcd ever applies an entry that only Upkeep understands.
  *

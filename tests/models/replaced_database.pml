@@ -1,5 +1,5 @@
 /*
- * Databases that are replaced under a running log: raftnode/rebuild.go, server/rebuild, server/apply/restore.go
+ * Databases that are replaced under a running log: raftnode/rebuild.go, server/maintenance/repair, server/state/apply/restore.go
  *
  * One member applies its log to its database, and may crash at any step. Then it starts from the database on disk, and applies the rest
  * of its log again. Two operations replace the database:

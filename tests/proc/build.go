@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	_ "github.com/upkeep-kv/upkeep/internal/testenv" // programs must not inherit the developer's settings
+	"github.com/upkeep-kv/upkeep/internal/vfs"
+	_ "github.com/upkeep-kv/upkeep/tests/support/testenv" // programs must not inherit the developer's settings
 )
 
 var built struct {

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 )
 
 // pendingCall is a system call that the kernel has not executed yet.

@@ -3,7 +3,7 @@
 //
 // # Tests that pass on a busy machine
 //
-//   - Wait for conditions with tests/internal/wait. A timeout only ends a test that has failed, so give it a minute or
+//   - Wait for conditions with tests/support/wait. A timeout only ends a test that has failed, so give it a minute or
 //     more.
 //   - Kill a process at a certain step with WatchChanges, not after a sleep.
 //   - A fast machine gets far within 100 ms. If a test needs data in the database file, or purged WAL files, wait for
@@ -12,7 +12,7 @@
 //     message that is new.
 //   - Clusters of this package have an election timeout of 5 s, so that a pause does not change the leader. Pass
 //     [Steady] to `upkeep local`, too.
-//   - Reserve ports with tests/ports, and copy data directories with tests/internal/datadir.
+//   - Reserve ports with tests/support/ports, and copy data directories with tests/support/memberfiles.
 package proc
 
 import (
@@ -34,9 +34,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // patience is the timeout for a member to start or stop.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // Needs skips the test if one of the programs is not installed.

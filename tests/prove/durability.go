@@ -73,7 +73,7 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestCoalescing|TestCommandsGatherDuringSync"}},
 	}, {
 		what:    "stale read: raft is not asked",
-		pkg:     "server/internal/services",
+		pkg:     "server/api/services",
 		old:     "{ return r.node.LinearizableRead(ctx) }",
 		mutated: "{ return nil }",
 		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/simulation", "TestSimulation"}},
@@ -139,7 +139,7 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"raftnode/transport", ".*"}},
 	}, {
 		what:    "files: a .snap file or a backup gets its name before it is synced",
-		pkg:     "backend/vfs",
+		pkg:     "internal/vfs",
 		old:     "\t\terr = f.Sync()",
 		mutated: "\t\terr = nil",
 		tests:   []suite{{"tests/crash", "TestSnapFiles"}, {"tests/crash", "TestSnapshotSave"}},
@@ -196,19 +196,19 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"quota", ".*"}},
 	}, {
 		what:    "rebuild: the log is discarded for every image",
-		pkg:     "server/boot",
+		pkg:     "server/cluster/boot",
 		old:     "if got.Term != termAt(r.log, got.Index) {",
 		mutated: "if got.Index > 0 {",
 		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartLosesNothing"}},
 	}, {
 		what:    "rebuild: an image from before the start of the log is accepted",
-		pkg:     "server/peers",
+		pkg:     "server/cluster/peers",
 		old:     "case resp.Index < atLeast:",
 		mutated: "case resp.Index < atLeast && from == 0:",
 		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartRefusals"}},
 	}, {
 		what:    "rebuild: one of two members that differ is trusted",
-		pkg:     "server/boot",
+		pkg:     "server/cluster/boot",
 		old:     "a.SetSums(resp.Hash, resp.HashWithBump)",
 		mutated: "a.SetSums(0, 0)",
 		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartRefusals"}},
@@ -220,11 +220,11 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"backend/internal/boltfile", "TestFreeListIsVerified"}},
 	}, {
 		what:    "directory sync fails: a new file keeps its name",
-		pkg:     "backend/vfs",
+		pkg:     "internal/vfs",
 		old:     "if err == nil || replaces {",
 		mutated: "if err == nil || replaces || true {",
 		tests: []suite{
-			{"backend/vfs", "TestFailedDirectorySync"},
+			{"internal/vfs", "TestFailedDirectorySync"},
 			{"raftnode/transport", "TestSnapshotThatFails"},
 			{"snapshot", "TestRestoreCannotSync"},
 		},
@@ -260,22 +260,22 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"tests/virtual/integrity", "TestDamageAfterCrashOfLoneMember"}},
 	}, {
 		what:    "damage: an outvoted member serves keys",
-		pkg:     "server/internal/healing",
+		pkg:     "server/maintenance/repair",
 		old:     "return h.WantsComparison() && h.hasAlarm() &&",
 		mutated: "return false &&",
 		tests:   []suite{{"tests/virtual/integrity", "TestOutvotedMemberWithdraws"}},
 	}, {
 		what:    "locks: a call that was given up deletes the key of its repetition",
-		pkg:     "server/rpc",
+		pkg:     "server/api/rpc",
 		old:     "r.Compare = append(r.Compare, modifiedAt(p.key, p.mod))",
 		mutated: "",
 		tests: []suite{
-			{"tests/linearizability", "TestRepeatedLocks"},
+			{"tests/support/linearizability", "TestRepeatedLocks"},
 			{"tests/cluster", "TestRepeatedCallKeepsItsKey"},
 		},
 	}, {
 		what:    "locks: a call that reaches the log late deletes the key of the holder",
-		pkg:     "server/rpc",
+		pkg:     "server/api/rpc",
 		old:     "if p.mod != p.rev {",
 		mutated: "if false {",
 		tests:   []suite{{"tests/cluster", "TestLateCallLeavesTheHolderAlone"}},
@@ -316,7 +316,7 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestPowerCutDuringStateTransfer"}},
 	}, {
 		what:    "recovery: a single member that moves loses its last committed entries",
-		pkg:     "server/boot",
+		pkg:     "server/cluster/boot",
 		old:     "for len(rest) > 0 && !raftnode.ChangesMembership(rest[0]) {",
 		mutated: "for len(rest) > 0 && raftnode.ChangesMembership(rest[0]) {",
 		tests:   []suite{{"tests/cluster", "TestLoneMemberMoves"}},
@@ -352,11 +352,11 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"snapshot/backup", "TestAgeByAClockThatIsAhead"}},
 	}, {
 		what:    "clocks: a leader whose clock is ahead compacts the whole retention window",
-		pkg:     "server/internal/autocompact",
+		pkg:     "mvcc/autocompact",
 		old:     "if gap > 2*interval {",
 		mutated: "if false {",
 		tests: []suite{
-			{"server/apply", "TestClockAheadKeepsTheWindow"},
+			{"server/state/apply", "TestClockAheadKeepsTheWindow"},
 			{"tests/virtual/maintenance", "TestRetentionUnderClocksThatDiffer"},
 		},
 	}, {

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 )
 
 // corePackages are the packages of raft, storage and membership.
 var corePackages = []string{
 	"raftnode", "raftnode/transport", "raftnode/wal", "mvcc", "mvcc/index",
 	"backend", "backend/internal/boltfile", "backend/internal/dbfile", "backend/internal/trust",
-	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/joining",
+	"server/cluster/boot", "server/state/membership", "server/cluster/reconfig", "server/cluster/selfcheck", "server/cluster/joining",
 }
 
 // excuse is a reason why the simulation need not catch a mutation.

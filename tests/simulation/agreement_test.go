@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/server/replica"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
-	"github.com/upkeep-kv/upkeep/tests/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
 )
 
 // keeper checks a repository from which the members remove old backups.

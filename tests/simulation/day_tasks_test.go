@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/weekly"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server/maintenance/window"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -22,7 +22,7 @@ const maxStatusAge = 5 * time.Second
 type overseer struct {
 	t          *testing.T
 	c          *cluster.Cluster
-	open       window.Window
+	open       weekly.Window
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 	// onBackup is called after each backup, while mu is held.
@@ -38,7 +38,7 @@ type overseer struct {
 
 // oversee starts an overseer, which stops at the latest with the run.
 func oversee(r *run, onBackup func() error) *overseer {
-	open, err := window.Parse(defragWindow)
+	open, err := weekly.Parse(defragWindow)
 	r.must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	o := &overseer{

@@ -156,7 +156,7 @@
 //
 // A seed determines the configuration and the steps. With Go's ordinary runtime, it does not determine the order of goroutines
 // that are ready at the same moment, so two runs with the same seed soon differ. `make replay SEED=7` and `make simulate` build this
-// package with a changed runtime, in which the seed determines every event; see tests/internal/replay.
+// package with a changed runtime, in which the seed determines every event; see tests/support/replay.
 //
 // Without them, a rare failure may need several runs:
 //
@@ -165,7 +165,7 @@
 // A violation is stored in a directory below UPKEEP_TEST_ARTIFACTS, or in a temporary one, with the history, a report
 // and porcupine's picture. This command checks such a history again:
 //
-//	UPKEEP_HISTORY=<directory> go test ./tests/linearizability -run '^TestHistory$'
+//	UPKEEP_HISTORY=<directory> go test ./tests/support/linearizability -run '^TestHistory$'
 //
 // -run TestSimulation/day selects the runs of one kind. UPKEEP_TEST_SECONDS sets for how long the test tries new seeds.
 // The test prints the totals at the end.

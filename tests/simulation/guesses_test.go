@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -100,8 +100,8 @@ func (o *operator) observe() {
 	}
 }
 
-func votersOf(m *cluster.Member) []member.Member {
-	return slices.DeleteFunc(m.Server().Members(), func(one member.Member) bool { return one.IsLearner })
+func votersOf(m *cluster.Member) []membership.Member {
+	return slices.DeleteFunc(m.Server().Members(), func(one membership.Member) bool { return one.IsLearner })
 }
 
 func (o *operator) observeFlag(m *cluster.Member) {

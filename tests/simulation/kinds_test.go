@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
-	"github.com/upkeep-kv/upkeep/tests/linearizability"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

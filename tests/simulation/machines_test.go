@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -209,7 +209,7 @@ func serves(m *cluster.Member) bool {
 func (r *run) machineProblem(all []*cluster.Member) string {
 	r.t.Helper()
 	urls := map[uint64]string{}
-	var lists [][]member.Member
+	var lists [][]membership.Member
 	for _, m := range all {
 		if err := m.Ended(); err != nil {
 			r.t.Fatalf("%s has ended: %v", m.Name, err)

@@ -8,9 +8,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/recording"
+	"github.com/upkeep-kv/upkeep/harness/recording"
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server/console"
+	"github.com/upkeep-kv/upkeep/server/api/console"
 )
 
 // page collects the events of a run, and saves them as a page on which the console plays them.

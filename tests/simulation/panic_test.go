@@ -16,8 +16,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
-	"github.com/upkeep-kv/upkeep/tests/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 )
 
 // panic is the run of an operator who stops, forces, restores, copies, adds and starts members in any order, and

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 )
 
 // takeSteps executes random steps for the length of the run, and checks the invariants after each of them. The pause

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/models"
 	"github.com/upkeep-kv/upkeep/tests/models/members"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
-	"github.com/upkeep-kv/upkeep/tests/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 )
 
 // longestStall is longer than every timeout of a request, an election or a connection.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 )
 
 // rareState is a state that the simulation is meant to reach. sign is the start of the log line of a member, or of the

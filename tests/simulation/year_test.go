@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/internal/replay"
-	"github.com/upkeep-kv/upkeep/tests/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/replay"
 )
 
 var days = flag.Int("days", 1, "let the cluster of a year live for at least this number of days")
@@ -200,7 +200,7 @@ func (y *year) running() []*cluster.Member {
 func (y *year) voting() []*cluster.Member {
 	return slices.DeleteFunc(y.running(), func(m *cluster.Member) bool {
 		s := m.Server()
-		return s == nil || !slices.ContainsFunc(s.Members(), func(one member.Member) bool {
+		return s == nil || !slices.ContainsFunc(s.Members(), func(one membership.Member) bool {
 			return one.ID == s.ID() && !one.IsLearner && slices.Equal(one.PeerURLs, []string{m.PeerURL()})
 		})
 	})

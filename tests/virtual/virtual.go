@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/virtualtime"
+	"github.com/upkeep-kv/upkeep/harness/virtualtime"
 )
 
 // Test is like [synctest.Test], but a stuck test fails early. With the race detector, Test also limits the process to

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // bbolt does not check the pages that it reads. It panics on a damaged page, and does so on a goroutine

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // LockDir locks a directory against other processes; see backend.LockDir.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // Options configures Open. backend.Config documents the fields that it shares.

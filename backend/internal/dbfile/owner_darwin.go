@@ -3,7 +3,7 @@ package dbfile
 import (
 	"cmp"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // ownerOf returns the process that has a file open. The PID is 0 if none is found.

@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/smallfile"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // Seal is the content of a small file next to the database. The file of 0.7.0 contains only the text of FreeList.
@@ -55,8 +55,8 @@ func RemoveSeal(path string) error {
 // ReadSeal returns the seal of the database at path, without the checksums if they no longer apply. A seal that cannot
 // be read counts as none.
 func ReadSeal(path string) (s Seal) {
-	text, condition, err := smallfile.Read(vfs.OS{}, SealPath(path))
-	if condition == smallfile.Unchecked {
+	text, condition, err := datadir.ReadChecked(vfs.OS{}, SealPath(path))
+	if condition == datadir.Unchecked {
 		return Seal{FreeList: string(text)}
 	}
 	if err != nil || json.Unmarshal(text, &s) != nil {
@@ -87,4 +87,4 @@ func stateAt(path string) (boltfile.State, error) {
 	return boltfile.StateOf(f)
 }
 
-func (s Seal) write(path string) error { return smallfile.WriteJSON(vfs.OS{}, SealPath(path), s) }
+func (s Seal) write(path string) error { return datadir.WriteJSON(vfs.OS{}, SealPath(path), s) }

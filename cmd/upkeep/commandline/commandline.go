@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
+	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/lab"
 )
 
 // repeat replaces the cluster with a clean one, on which the lab continues at its last question. If possible, the

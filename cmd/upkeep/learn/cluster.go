@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/course/lab"
+	"github.com/upkeep-kv/upkeep/course/labrun"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
 )
 
 // cluster is the cluster that a lab runs on. It implements lab.Cluster.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/etcdsource/gosource"
+	"github.com/upkeep-kv/upkeep/course/lab"
 )
 
 // code prints a function from the list of sources, together with its counterpart in the other project. It downloads etcd's source if

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/etcdsource"
+	"github.com/upkeep-kv/upkeep/course/lab"
 )
 
 // TestCode: `code N` prints our function and etcd's, which it downloads once. If the download fails, the link remains.
@@ -51,7 +51,7 @@ func TestCode(t *testing.T) {
 
 // publish puts a module that consists of one file into the directory of a module proxy.
 func publish(t *testing.T, proxy, name, text string) {
-	f, _ := upstream.Find(name)
+	f, _ := etcdsource.Find(name)
 	path, version, _ := strings.Cut(f.Module(), "@")
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 

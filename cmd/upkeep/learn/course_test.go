@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
+	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
+	"github.com/upkeep-kv/upkeep/course/lab"
+	"github.com/upkeep-kv/upkeep/course/labs"
 )
 
 // TestCourse checks that the course has each lesson once, and that each chapter has all four kinds in order.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
+	"github.com/upkeep-kv/upkeep/course/lab"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestCuriousStudent plays each lab with other commands of the course typed in between. Whatever they do to the

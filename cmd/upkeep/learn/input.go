@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/client"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/course/lab"
+	"github.com/upkeep-kv/upkeep/course/shell"
+	"github.com/upkeep-kv/upkeep/course/vocabulary"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

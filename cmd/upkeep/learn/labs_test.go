@@ -15,14 +15,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
+	"github.com/upkeep-kv/upkeep/course/etcdsource"
+	"github.com/upkeep-kv/upkeep/course/etcdsource/gosource"
+	"github.com/upkeep-kv/upkeep/course/lab"
+	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 var rewrite = flag.Bool("rewrite", false, "note that all labs hold on etcd, and correct the lines in links to its source")
@@ -160,11 +160,11 @@ func playWell(ctx context.Context, number int, s settings, out *bytes.Buffer) (e
 
 // TestViews checks that the console has every view that a lab may name.
 func TestViews(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(proc.Root(t), "server", "console", "page", "main.js"))
+	page, err := os.ReadFile(filepath.Join(proc.Root(t), "server", "api", "console", "page", "main.js"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes, err := os.ReadFile(filepath.Join(proc.Root(t), "server", "console", "page", "route.js"))
+	routes, err := os.ReadFile(filepath.Join(proc.Root(t), "server", "api", "console", "page", "route.js"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestSourceFiles(t *testing.T) {
 			if !f.Etcd {
 				here++
 			} else {
-				file, known := upstream.Find(f.Path)
+				file, known := etcdsource.Find(f.Path)
 				if !known {
 					t.Errorf("%s: %s belongs to no module of etcd", name, f.Path)
 				}

@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/course/lab"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

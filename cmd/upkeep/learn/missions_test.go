@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
+	"github.com/upkeep-kv/upkeep/course/lab"
+	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )

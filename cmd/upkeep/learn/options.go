@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
+	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
 )

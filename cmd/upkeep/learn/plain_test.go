@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/lab"
+	"github.com/upkeep-kv/upkeep/course/labrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 

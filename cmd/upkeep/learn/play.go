@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/lab"
 )
 
 // play runs the whole lab without a learner. It returns an error if the cluster does not behave as the lab expects. If

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/site"
+	"github.com/upkeep-kv/upkeep/cmd/playground/site"
 )
 
 // playgroundPort is the usual port of the playground. It is fixed, because browsers keep the progress for each port.

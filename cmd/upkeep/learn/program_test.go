@@ -19,9 +19,9 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/control"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/harness/control"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // learner returns a command that runs upkeep learn, and its temporary directory.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/lab"
 )
 
 // record is a line of the report: one finished lab or mission.

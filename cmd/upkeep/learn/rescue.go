@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/lab"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

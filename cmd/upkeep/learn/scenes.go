@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/scenes"
+	"github.com/upkeep-kv/upkeep/course/scenes"
 )
 
 // showScenes records the scenes. It then saves their pages, or serves them until a signal arrives. It returns the exit code.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/scenes"
+	"github.com/upkeep-kv/upkeep/course/scenes"
 )
 
 // TestScenesAreCurrent records all scenes, which fails if a cluster does not behave as a story says. The pages in docs/scenes must have the

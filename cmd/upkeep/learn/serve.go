@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/control"
+	"github.com/upkeep-kv/upkeep/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 

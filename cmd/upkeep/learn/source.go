@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/course/etcdsource"
+	"github.com/upkeep-kv/upkeep/course/etcdsource/gosource"
+	"github.com/upkeep-kv/upkeep/course/lab"
 )
 
 // checkout returns the directory with the source of Upkeep that contains the working directory or this program, or from
@@ -32,7 +32,7 @@ func checkout() string {
 // if their module is in Go's cache. It never uses the network.
 func sourceOf(f lab.File) string {
 	if f.Etcd {
-		if file, known := upstream.Find(f.Path); known && gosource.IsDownloaded(file) {
+		if file, known := etcdsource.Find(f.Path); known && gosource.IsDownloaded(file) {
 			return gosource.Find(gosource.Cached(file), f.Func).Text
 		}
 	} else if root := checkout(); root != "" {
@@ -43,7 +43,7 @@ func sourceOf(f lab.File) string {
 
 // missingModule returns the module that must be downloaded to show a function, or "".
 func missingModule(f lab.FileState) string {
-	if file, known := upstream.Find(f.Path); f.Etcd && f.Func != "" && known && !gosource.IsDownloaded(file) {
+	if file, known := etcdsource.Find(f.Path); f.Etcd && f.Func != "" && known && !gosource.IsDownloaded(file) {
 		return file.Module()
 	}
 	return ""

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/upkeep-kv/upkeep/server/logtext"
+	"github.com/upkeep-kv/upkeep/internal/logtext"
 )
 
 // style formats text for a terminal or a pipe.

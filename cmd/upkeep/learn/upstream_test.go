@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
-	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
+	"github.com/upkeep-kv/upkeep/course/etcdsource"
+	"github.com/upkeep-kv/upkeep/course/etcdsource/gosource"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestUpstreamVersions(t *testing.T) {
 	required := readFile(t, filepath.Join(proc.Root(t), "tests", "e2e", "interop", "peer", "v37", "go.mod"))
 	for _, name := range []string{"server/", "etcdutl/", "go.etcd.io/raft/v3/", "go.etcd.io/bbolt/"} {
-		if f, _ := upstream.Find(name); !regexp.MustCompile(strings.Replace(f.Module(), "@", " ", 1) + `\s`).MatchString(required) {
+		if f, _ := etcdsource.Find(name); !regexp.MustCompile(strings.Replace(f.Module(), "@", " ", 1) + `\s`).MatchString(required) {
 			t.Errorf("the tests do not use %s; update package upstream, and the links in the manual", f.Module())
 		}
 	}
@@ -54,7 +54,7 @@ func TestGuidedReading(t *testing.T) {
 		}
 		corrected := upstreamLink.ReplaceAllStringFunc(page, func(link string) string {
 			m := upstreamLink.FindStringSubmatch(link)
-			f, ok := upstream.FindURL(m[2])
+			f, ok := etcdsource.FindURL(m[2])
 			if !ok {
 				t.Fatalf("%s: %s is not in the reference version", name, m[2])
 			}

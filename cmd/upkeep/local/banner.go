@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/internal/harness/engine"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/course/shell"
+	"github.com/upkeep-kv/upkeep/course/vocabulary"
+	"github.com/upkeep-kv/upkeep/harness/engine"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 )
 
 // words returns all commands, for completion.

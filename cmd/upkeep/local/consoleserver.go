@@ -10,10 +10,9 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/control"
-	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/harness/control"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
-	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
 // consoleServer serves the console to browsers on this machine. It belongs to this process and not to a member, so it
@@ -30,9 +29,9 @@ func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	address := "127.0.0.1:" + strconv.Itoa(port)
 	l, err := tcpport.ListenAlone("tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("--console-port: %w", portuse.Explain(err, address))
+		return nil, fmt.Errorf("--console-port: %w", tcpport.Explain(err, address))
 	}
-	ctl := shellword.Quote(filepath.ToSlash(findCtl()))
+	ctl := cmdline.ShellWord(filepath.ToSlash(findCtl()))
 	config := control.Config{Token: control.NewToken(), Program: ctl, TLS: client}
 	return &consoleServer{httpServer: httpServer{listener: l}, config: config}, nil
 }

@@ -14,9 +14,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/harness/engine"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/engine"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // The files of upkeep local in the data directory, besides those of the members and of refound.go.

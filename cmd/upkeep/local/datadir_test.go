@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
 )
 
 // create creates files, each of which contains its own name.

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/local/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
-	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
-	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
-	"github.com/upkeep-kv/upkeep/internal/harness/engine"
-	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/local/explore"
+	"github.com/upkeep-kv/upkeep/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/harness/engine"
+	"github.com/upkeep-kv/upkeep/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
-	"github.com/upkeep-kv/upkeep/internal/shellword"
 )
 
 // A test command usually starts its clusters itself. They inherit these environment variables from --explore.
@@ -103,9 +103,9 @@ func (e *explorer) search(ctx context.Context) error {
 }
 
 func (e *explorer) commandToRepeat(t explore.Trial) string {
-	variables := faultsVariable + "=" + shellword.Quote(t.Schedule.String())
+	variables := faultsVariable + "=" + cmdline.ShellWord(t.Schedule.String())
 	if t.Test != "" {
-		variables += " " + explore.TestVariable + "=" + shellword.Quote(t.Test)
+		variables += " " + explore.TestVariable + "=" + cmdline.ShellWord(t.Test)
 	}
 	return variables + " " + helptext.Upkeep() + " local " + shellWords(e.args)
 }

@@ -16,12 +16,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/engine"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/internal/shellword"
+	"github.com/upkeep-kv/upkeep/harness/engine"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
 // Many suites start etcd themselves. So the command of --explore finds a script with this name first in its PATH. The
@@ -47,7 +46,7 @@ func (e *explorer) offerEtcd(ofRun []string) (environ []string, err error) {
 		environ = []string{etcdVariable + "=" + e.Programs[1]} // a name without a directory would lead to the script
 	}
 	own := slices.Concat(ofRun, environ, []string{standInVariable + "=" + e.refusals(), likeVariable + "=" + e.Like})
-	script := fmt.Sprintf("#!/bin/sh\n%sexec %s local \"$@\"\n", assignments("sh", "", own), shellword.Quote(program))
+	script := fmt.Sprintf("#!/bin/sh\n%sexec %s local \"$@\"\n", assignments("sh", "", own), cmdline.ShellWord(program))
 	if err = os.MkdirAll(dir, 0o700); err == nil {
 		err = os.WriteFile(filepath.Join(dir, "etcd"), []byte(script), 0o700) //nolint:gosec // it is a program
 	}
@@ -170,7 +169,7 @@ func listenAsEtcd(ctx context.Context, urls []url.URL) (listeners []net.Listener
 		}
 		l, err := listen(network, address)
 		if err != nil {
-			return nil, portuse.Explain(err, address) // the process ends, which closes the others
+			return nil, tcpport.Explain(err, address) // the process ends, which closes the others
 		}
 		listeners = append(listeners, l)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/local/explore"
 )
 
 // progress shows the progress of a search on standard error. In a terminal, each line replaces the last one.

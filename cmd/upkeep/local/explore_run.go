@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
-	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/local/explore"
+	"github.com/upkeep-kv/upkeep/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

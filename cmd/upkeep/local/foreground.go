@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/internal/harness/history"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/client"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/harness/history"
 )
 
 // runInForeground runs a cluster, and executes the lines on standard input.

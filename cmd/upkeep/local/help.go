@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 

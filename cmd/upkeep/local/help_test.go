@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 )
 
 func TestHelpOfPrompt(t *testing.T) {

@@ -22,12 +22,12 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
-	_ "github.com/upkeep-kv/upkeep/internal/testenv"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	_ "github.com/upkeep-kv/upkeep/tests/support/testenv"
 )
 
 // TestMain lets the test binary act as upkeep local, and as a fake member that upkeep local starts.

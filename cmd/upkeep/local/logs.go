@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 const (

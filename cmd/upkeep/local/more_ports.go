@@ -6,9 +6,8 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
-	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
 // openUsualPort lets the clusters of a search also serve etcd's usual port, which many suites have in their source. The
@@ -23,9 +22,9 @@ func (e *explorer) openUsualPort() {
 		l, err := tcpport.ListenAlone("tcp", address)
 		if err == nil {
 			listeners = append(listeners, l)
-		} else if portuse.InUse(err) { // otherwise, the machine lacks this address
+		} else if tcpport.InUse(err) { // otherwise, the machine lacks this address
 			e.progress.warn(fmt.Sprintf("%v. Tests that use %s will write to that server, and are not explored; "+
-				"if yours do, press Ctrl-C, and stop it first", portuse.Explain(err, address), address))
+				"if yours do, press Ctrl-C, and stop it first", tcpport.Explain(err, address), address))
 			break
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/faults"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/faults"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
 )

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/tlsconfig"
+	"github.com/upkeep-kv/upkeep/server/config/tlsconfig"
 )
 
 // takeCertificate lets the client ports of a temporary cluster present the certificate in the members' flags. The

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
 )
 
 // untilUnneeded calls end once, when standard input is closed or the program that uses the cluster has ended. Usually, the end of this program

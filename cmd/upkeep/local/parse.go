@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/course/vocabulary"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

@@ -8,12 +8,12 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/upkeep-kv/upkeep/server/portuse"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // withPortOwner adds to the error for a port that is in use how to stop the local cluster that has it, if there is one.
 func withPortOwner(err error) error {
-	used, ok := errors.AsType[*portuse.Error](err)
+	used, ok := errors.AsType[*tcpport.InUseError](err)
 	if !ok || used.Connection {
 		return err
 	}

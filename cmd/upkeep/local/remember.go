@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/harness/engine"
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/engine"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // after returns the plan for a run that follows one with the plan last. Settings on the command line replace those of

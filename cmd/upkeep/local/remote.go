@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
 )
 
 const defaultShell = "sh"

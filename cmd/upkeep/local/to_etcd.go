@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
 // gainsEtcd reports whether a member that ran Upkeep in the last plan runs etcd in the next one.
@@ -36,7 +36,7 @@ func migrateForEtcd(ctx context.Context, plan localcluster.Plan) error {
 		if found == nil {
 			return fmt.Errorf("--etcd: %s --version does not report etcd 3.5, 3.6 or 3.7; choose another program", program)
 		}
-		if version := found[1] + ".0"; oldest == "" || member.OlderVersion(version, oldest) {
+		if version := found[1] + ".0"; oldest == "" || membership.OlderVersion(version, oldest) {
 			oldest = version
 		}
 	}

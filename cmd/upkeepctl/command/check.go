@@ -17,11 +17,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/ownrecords"
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/leftover"
-	"github.com/upkeep-kv/upkeep/internal/ownrecords"
-	"github.com/upkeep-kv/upkeep/internal/smallfile"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -131,7 +130,7 @@ func walkMember(dir string, visit fs.WalkDirFunc) error {
 // has no meaning: tmp.db may be a backup.
 func isLeftover(path string) bool {
 	abs, err := filepath.Abs(path)
-	return err == nil && filepath.Base(filepath.Dir(abs)) == "snap" && leftover.Is(filepath.Base(abs))
+	return err == nil && filepath.Base(filepath.Dir(abs)) == "snap" && datadir.IsTemporary(filepath.Base(abs))
 }
 
 // file checks one file. Its name or content determines the kind of check. The error names the file.
@@ -253,15 +252,17 @@ func (c fileCheck) snapFile(path string) error {
 	return nil
 }
 
-func isSmallFile(path string) bool { return slices.Contains(smallfile.Names(), filepath.Base(path)) }
+func isSmallFile(path string) bool {
+	return slices.Contains(datadir.CheckedFiles(), filepath.Base(path))
+}
 
 func (c fileCheck) smallFile(path string) error {
-	switch _, state, err := smallfile.Read(vfs.OS{}, path); {
+	switch _, state, err := datadir.ReadChecked(vfs.OS{}, path); {
 	case err != nil:
 		return c.damaged(path, err.Error())
-	case state == smallfile.Corrected:
+	case state == datadir.Corrected:
 		return c.damaged(path, path+": one bit is wrong, and the next start corrects it")
-	case state == smallfile.Unchecked:
+	case state == datadir.Unchecked:
 		fmt.Fprintf(c.out, "%s is not checked: an earlier release has written it without a checksum\n", path)
 	default:
 		fmt.Fprintf(c.out, "%s is sound\n", path)

@@ -8,9 +8,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	_ "github.com/upkeep-kv/upkeep/internal/testenv"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	_ "github.com/upkeep-kv/upkeep/tests/support/testenv"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

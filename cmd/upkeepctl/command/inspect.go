@@ -13,7 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
 func newInspect(a *app) *cobra.Command {

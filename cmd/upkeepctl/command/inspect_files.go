@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
 	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
 func newInspectKey(a *app) *cobra.Command {

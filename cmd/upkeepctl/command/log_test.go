@@ -8,7 +8,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // shownInTerminal returns the output of a function that writes to a terminal.

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/upkeep-kv/upkeep/internal/weekly"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server/maintenance/policy"
-	"github.com/upkeep-kv/upkeep/server/maintenance/rule"
-	"github.com/upkeep-kv/upkeep/server/maintenance/window"
+	"github.com/upkeep-kv/upkeep/server/config/policy"
+	"github.com/upkeep-kv/upkeep/server/config/rule"
 )
 
 func newMaintenancePolicy(a *app) *cobra.Command {
@@ -163,7 +163,7 @@ func (f *policyFlags) check(cmd *cobra.Command) error {
 		return badArgs("invalid rule\n%s", place.Pointed())
 	}
 	for _, text := range []string{f.window, f.backupWindow} {
-		if _, err := window.Parse(text); errors.As(err, &place) {
+		if _, err := weekly.Parse(text); errors.As(err, &place) {
 			return badArgs("invalid window\n%s", place.Pointed())
 		}
 	}

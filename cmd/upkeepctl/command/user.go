@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
-	"github.com/upkeep-kv/upkeep/internal/fileroles"
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
@@ -46,7 +46,7 @@ func newUser(a *app) *cobra.Command {
 			"user revoke-role requires user name and role name as its argument",
 			func(ctx context.Context, client *clientv3.Client, args []string) (any, error) {
 				resp, err := client.UserRevokeRole(ctx, args[0], args[1])
-				if args[1] == fileroles.Prefix+args[0] {
+				if args[1] == phrases.FileRolePrefix+args[0] {
 					a.warnOfFileRole(args[1], err)
 				}
 				return done((*pb.AuthUserRevokeRoleResponse)(resp), err, "Role %s is revoked from user %s\n", args[1], args[0])

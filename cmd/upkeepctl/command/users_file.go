@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/internal/fileroles"
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 )
 
 // This file warns of changes that a member with --users-file will undo. They are not refused: a leaked password must
@@ -17,9 +17,9 @@ import (
 // isFromFile reports whether a file of users has set up the user. Call it before a change, which may end the caller's
 // access. If the roles cannot be listed, the change will fail as well, and report the reason.
 func isFromFile(ctx context.Context, client *clientv3.Client, user string) bool {
-	mark := fileroles.Prefix + user
+	mark := phrases.FileRolePrefix + user
 	if user == "root" { // every file has this user
-		mark = fileroles.History
+		mark = phrases.HistoryRole
 	}
 	resp, err := client.RoleList(ctx)
 	return err == nil && slices.Contains(resp.Roles, mark)
@@ -33,7 +33,7 @@ func (a *app) warnOfFile(remedy string) {
 
 // warnOfFileRole calls warnOfFile if a changed role belongs to a file of users. err is the error of the change.
 func (a *app) warnOfFileRole(role string, err error) {
-	if user, found := strings.CutPrefix(role, fileroles.Prefix); found && err == nil {
+	if user, found := strings.CutPrefix(role, phrases.FileRolePrefix); found && err == nil {
 		a.warnOfFile(fmt.Sprintf("edit the prefixes of the user %q in the file", user))
 	}
 }

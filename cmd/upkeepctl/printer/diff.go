@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/internal/keyspace"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
 // keyLines prints a list of keys while it grows, as text or with one JSON object per line.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/internal/tty"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
 // Inspect prints the responses of the service upkeep.inspect.v1.Inspect, as tables or as one line of JSON each.
@@ -37,7 +37,7 @@ func NewInspect(format string, out io.Writer) (*Inspect, error) {
 	switch format {
 	case "simple", "table", "json":
 		return &Inspect{
-			out: textOutput(format, out), terminal: out, json: format == "json", width: window.Columns(out),
+			out: textOutput(format, out), terminal: out, json: format == "json", width: tty.Columns(out),
 			connection: new(cmdline.Connection),
 		}, nil
 	}

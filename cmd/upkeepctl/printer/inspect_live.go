@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
 // Raft prints the raft state of a member and, if it is the leader, how much of the log the other members have.

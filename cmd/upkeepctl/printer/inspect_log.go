@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
-	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
 // Log prints entries of the log, the log's files, and how many entries a restart would replay.

@@ -7,8 +7,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/internal/printable"
+	"github.com/upkeep-kv/upkeep/internal/tty"
 )
 
 // ErrUnsupported is returned if a format does not exist or cannot print a response.
@@ -32,7 +32,7 @@ func New(format string, hex bool, out io.Writer) (Printer, error) {
 		w := &checkedWriter{Writer: out}
 		return checkedPrinter{&fieldsPrinter{out: printable.Writer(w), hex: hex}, w}, nil
 	case "table":
-		return &tablePrinter{out: out, width: window.Columns(out)}, nil
+		return &tablePrinter{out: out, width: tty.Columns(out)}, nil
 	case "protobuf":
 		return &protobufPrinter{out: out}, nil
 	}

@@ -11,9 +11,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestLogLostItsEnd: the log of a member has lost acknowledged entries in a way that the member cannot detect. The
@@ -78,7 +78,7 @@ func TestForeignDirectory(t *testing.T) {
 		stranger := proc.Single(t, upkeep(t), filepath.Join(t.TempDir(), "data"), peerURL(t))
 		stranger.Stop()
 		mixed := filepath.Join(t.TempDir(), "data")
-		datadir.Copy(t, m.DataDir, mixed)
+		memberfiles.Copy(t, m.DataDir, mixed)
 		text, err := os.ReadFile(database(stranger))
 		check(t, err)
 		check(t, os.WriteFile(filepath.Join(mixed, "member", "snap", "db"), text, 0o600))

@@ -18,11 +18,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // killedMember is the data of a killed member, with the number of keys that had been acknowledged.
@@ -152,7 +152,7 @@ func (p killedMember) checkKeys(t *testing.T, m *proc.Member) {
 // endOfLog returns the offset after the last record.
 func endOfLog(t *testing.T, path string) int64 {
 	t.Helper()
-	end := int64(len(bytes.TrimRight(datadir.Read(t, path), "\x00")))
+	end := int64(len(bytes.TrimRight(memberfiles.Read(t, path), "\x00")))
 	return (end + 7) &^ 7
 }
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/executable"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/executable"
 )
 
 // TestDataDirInUse starts a second member on the data directory of a running member of Upkeep or of etcd. The error

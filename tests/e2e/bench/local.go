@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/uneven"
+	"github.com/upkeep-kv/upkeep/tests/support/uneven"
 )
 
 // The row modest has modestBytes of uneven data, and sends modestRate puts per second.

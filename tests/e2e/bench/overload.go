@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/overload"
+	"github.com/upkeep-kv/upkeep/tests/support/overload"
 )
 
-// overload runs the scenarios of tests/overload once for each server, each on a new cluster, and shows both outcomes in
+// overload runs the scenarios of tests/support/overload once for each server, each on a new cluster, and shows both outcomes in
 // one table.
 func (b *bench) overload(ctx context.Context) error {
 	size := overload.Full

@@ -14,10 +14,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
-	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
+	"github.com/upkeep-kv/upkeep/tests/support/proctime"
 )
 
 // cluster is one or more server processes on loopback ports.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

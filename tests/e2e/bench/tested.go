@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // TestWatchRow runs all audiences with the prepared server. Every event must arrive, and be counted and timed.

@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // rewordings lists errors that upkeepctl words differently from etcd's tools. Before the comparison, both versions are

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 const stepDeadline = 2 * time.Minute

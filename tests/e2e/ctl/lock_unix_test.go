@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestLostLock checks that `lock` ends the command when the lock is lost, together with the processes that the command

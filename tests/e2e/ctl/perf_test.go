@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // verdict matches the output of `check perf` on stdout, with any measured values.

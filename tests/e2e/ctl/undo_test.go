@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // modelKeys is the number of keys in the random tests. An undo of all of them needs several transactions.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // unstated lists the defaults that etcd's help omits or shows in a form that the flag does not accept.

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/cluster/discovery"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/discovery"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // names is a small DNS server with the given records.

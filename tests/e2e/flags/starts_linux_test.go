@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
 )
 
 // exceptions contains the forms with which only etcd may start, by the subject of their row in docs/compatibility.md.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/executable"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/executable"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // datagrams listens on a Unix socket as systemd does, and returns a channel with the received datagrams.

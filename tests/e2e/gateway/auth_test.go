@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/certs"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // tokenOf returns the token in the answer to an authenticate request.

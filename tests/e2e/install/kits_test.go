@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/runners"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/runners"
 )
 
 // These tests install the packages of packaging/testing into new projects, without a network, and run the quick start of each page.

@@ -17,11 +17,11 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/links"
-	"github.com/upkeep-kv/upkeep/tests/linearizability"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/harness/links"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // TestProcesses runs clusters of three real processes and injects faults that the seed determines. The first member has

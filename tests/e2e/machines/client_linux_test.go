@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/internal/writes"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/writes"
 )
 
 // callTimeout is the timeout for one call to the cluster. All calls are repeated until they succeed.

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // machine has a name, an address, a disk, and a process of upkeep.

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // running returns a network in which m1, m2 and m3 run as a cluster.
@@ -135,11 +135,11 @@ func TestOldDisk(t *testing.T) {
 	w := n.write()
 	m1.Kill()
 	old := filepath.Join(t.TempDir(), "old")
-	datadir.Copy(t, m1.disk, old)
+	memberfiles.Copy(t, m1.disk, old)
 	m1.start(join()...)
 	m1.serves() // from now on, the others know that the log of m1 is longer than that of the copy
 	m1.losesDisk()
-	datadir.Copy(t, old, m1.disk)
+	memberfiles.Copy(t, old, m1.disk)
 	m1.start(join()...)
 	wait.Until(n.t, "m1 has another ID", func() bool { m := n.members()["m1"]; return m != nil && m.ID != before["m1"].ID })
 	n.has("m1 m2 m3", "")

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
 )
 
 // TestMain lets more tests run at the same time than there are processors, because they mostly wait. The flag -parallel overrides this.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/child"
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
 )
 
 //go:embed testdata/shell.sh

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
 )
 
 // The warnings that a section must have if its procedure loses a key, cancels a watcher, or lets it miss a change.

@@ -16,8 +16,8 @@ import (
 	"github.com/prometheus/common/model"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 const (

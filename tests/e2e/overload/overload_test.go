@@ -1,13 +1,13 @@
-// Package overload runs the scenarios of tests/overload, and judges their outcomes.
+// Package overload runs the scenarios of tests/support/overload, and judges their outcomes.
 package overload
 
 import (
 	"os"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/overload"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/overload"
 )
 
 // TestOverload runs every scenario against Upkeep, or against the program in UPKEEP_OVERLOAD_PROGRAM. The scenarios

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // Scripts use pgrep -x etcd to make sure that no member runs before a restore.

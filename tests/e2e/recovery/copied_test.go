@@ -6,9 +6,9 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // elsewhere prepares a second process with the name of a member, on other ports and with the given data directory. If
@@ -34,7 +34,7 @@ func TestCopiedMember(t *testing.T) {
 	m := c.Members[1]
 	m.Stop()
 	dir := filepath.Join(t.TempDir(), "copy")
-	datadir.Copy(t, m.DataDir, dir)
+	memberfiles.Copy(t, m.DataDir, dir)
 	m.Restart()
 	for name, advertised := range map[string]string{"same": m.PeerURL, "own": ""} {
 		clone := elsewhere(t, m, dir, advertised)

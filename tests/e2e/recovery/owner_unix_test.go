@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // Root runs a member in the directory of a service, and kills it. All files must belong to the service.

@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestMemberFromThePast: the directory of member 1 is replaced with an old copy, which lacks an acknowledged write.
@@ -23,7 +23,7 @@ func TestMemberFromThePast(t *testing.T) {
 	c.MoveLeader(c.Client(), c.Members[2])
 	old := filepath.Join(t.TempDir(), "old")
 	c.Members[1].Stop()
-	datadir.Copy(t, c.Members[1].DataDir, old)
+	memberfiles.Copy(t, c.Members[1].DataDir, old)
 	before := c.Members[0].Status().RaftAppliedIndex
 	c.Members[1].Restart()
 	// After its start, member 1 publishes how far its log reaches. This adds an entry to the log, so member 1 publishes
@@ -36,7 +36,7 @@ func TestMemberFromThePast(t *testing.T) {
 	c.Members[2].Stop()
 
 	wipe(t, c.Members[1])
-	datadir.Copy(t, old, c.Members[1].DataDir)
+	memberfiles.Copy(t, old, c.Members[1].DataDir)
 	c.Members[1].Launch()
 	c.Members[0].Launch()
 	refuses(t, c.Members[1])

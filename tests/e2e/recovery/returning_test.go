@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/links"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/harness/links"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // TestProcessReturns repeats TestReturn of tests/virtual/returning with real processes, files and sockets. A stopped

@@ -6,7 +6,7 @@
 // and watchers and clients come and go. Members are defragmented, send snapshots and transfer their leadership. Two
 // conditions must hold:
 //
-//   - During the load, no resource grows beyond the limits of tests/soak, which compares the first and the last
+//   - During the load, no resource grows beyond the limits of tests/support/soak, which compares the first and the last
 //     quarter of the samples after the warm-up.
 //   - After the load, goroutines and descriptors return to the numbers of an idle member.
 //

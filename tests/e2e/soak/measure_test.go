@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/soak"
+	"github.com/upkeep-kv/upkeep/tests/support/soak"
 )
 
 // measure takes a sample of a member from /proc, its data directory and its metrics.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
-	"github.com/upkeep-kv/upkeep/tests/soak"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/soak"
 )
 
 // The results are meaningful only with at least this many samples and requests.

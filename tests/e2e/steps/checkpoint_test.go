@@ -8,9 +8,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
 )
 
 // killAtCheckpoint stops a member with many keys. Before it ends, the member writes a checkpoint of its key index,
@@ -43,7 +43,7 @@ func killAtCheckpoint(t *testing.T) {
 	}
 	for i, step := range steps {
 		dir := filepath.Join(root, fmt.Sprint(i))
-		datadir.Copy(t, original.DataDir, dir)
+		memberfiles.Copy(t, original.DataDir, dir)
 		m := proc.Prepare(t, program, "m0", dir, original.PeerURL, flags...)
 		v := &victim{t: t, c: &proc.Cluster{Members: []*proc.Member{m}}}
 		v.intercept(m)

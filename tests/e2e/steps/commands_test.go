@@ -11,9 +11,9 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
 )
 
 // world is the environment of the commands: the directory of a stopped member, a snapshot of it, and a backup
@@ -119,7 +119,7 @@ func (w *world) inPlace(verb string) command {
 	dir := filepath.Join(w.root, verb)
 	return command{
 		dir: dir, args: []string{verb, "--data-dir", dir},
-		prepare: func() { datadir.Copy(w.t, w.original, dir) },
+		prepare: func() { memberfiles.Copy(w.t, w.original, dir) },
 		killed:  func() { w.starts(dir) },
 		after: func() {
 			if left, _ := filepath.Glob(dir + "/member/snap/*tmp*"); len(left) > 0 {

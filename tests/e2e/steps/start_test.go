@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // killAtStart kills a member while it starts. It tests the first start, and a start after a crash in the middle of a
@@ -26,7 +26,7 @@ func killAtStart(t *testing.T) {
 		t.Fatal("the defragmentation ended before the kill")
 	}
 	killStarts(t, "a start after a crash", func(dir string) {
-		datadir.Copy(t, v.m.DataDir, dir)
+		memberfiles.Copy(t, v.m.DataDir, dir)
 	}, want, "--initial-advertise-peer-urls="+v.m.PeerURL, "--initial-cluster=m0="+v.m.PeerURL)
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
-	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/writes"
 )
 
 func TestKillAtEveryStep(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // TestLocal checks that `upkeep local --tls` starts a cluster that works with the printed command lines, and that

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/smallfile"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -21,7 +21,7 @@ func TestDamagedLogIsReplaced(t *testing.T) {
 		"short":   func(m *cluster.Member) error { return os.Truncate(m.LogFiles()[0], 512) },
 		"missing": func(m *cluster.Member) error { return os.RemoveAll(filepath.Dir(m.LogFiles()[0])) },
 		"created by etcd": func(m *cluster.Member) error {
-			return errors.Join(junk(m), os.Remove(smallFile(m, smallfile.LogID)))
+			return errors.Join(junk(m), os.Remove(smallFile(m, datadir.LogID)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -37,7 +37,7 @@ func TestDamagedLogIsReplaced(t *testing.T) {
 				m.Reconfigure(func(cfg *config.Config) { cfg.RebuildFromPeers = true })
 				m.Run()
 				time.Sleep(20 * time.Second)
-				if _, err := os.Stat(smallFile(m, smallfile.Note)); err == nil {
+				if _, err := os.Stat(smallFile(m, datadir.Note)); err == nil {
 					t.Fatal("the readmission has begun without a majority")
 				}
 				down.Run()

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/smallfile"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -58,7 +58,7 @@ func TestFlagWasForgottenBeforeUpgrade(t *testing.T) {
 		m.Stop()
 		kill(c.Members()[1:]...)
 		file := filepath.Join(m.DataDir(), "member", "snap", "lineage.json")
-		record, _, err := smallfile.Read(vfs.OS{}, file)
+		record, _, err := datadir.ReadChecked(vfs.OS{}, file)
 		succeed(t, err)
 		succeed(t, os.WriteFile(file, bytes.Replace(record, []byte("{"), []byte(`{"forced":true,`), 1), 0o600))
 		m.Reconfigure(force)

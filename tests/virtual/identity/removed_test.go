@@ -14,7 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -46,7 +46,7 @@ func TestOnlyPeerRemovesNobody(t *testing.T) {
 func callAllRemoved(t *testing.T, c *cluster.Cluster, m *cluster.Member) (stop func()) {
 	m.Stop()
 	forced := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
-		return status.Error(codes.FailedPrecondition, member.ErrIDRemoved.Error())
+		return status.Error(codes.FailedPrecondition, membership.ErrIDRemoved.Error())
 	}))
 	l, err := c.Network().Host(m.Host).Listen(2380)
 	succeed(t, err)

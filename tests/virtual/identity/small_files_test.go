@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/smallfile"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -37,13 +37,13 @@ func TestSmallFilesHeal(t *testing.T) {
 			bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
 				m := c.Follower()
 				id := m.Status().Header.MemberId
-				for _, name := range smallfile.Names() {
+				for _, name := range datadir.CheckedFiles() {
 					path := smallFile(m, name)
 					file, err := os.ReadFile(path)
 					if errors.Is(err, fs.ErrNotExist) {
 						continue
 					}
-					want, _, err := smallfile.Read(vfs.OS{}, path)
+					want, _, err := datadir.ReadChecked(vfs.OS{}, path)
 					succeed(t, err)
 					m.Stop()
 					succeed(t, os.WriteFile(path, change(file, want), 0o600))
@@ -51,9 +51,9 @@ func TestSmallFilesHeal(t *testing.T) {
 					if time.Sleep(time.Second); !accepts(m, name) || m.Status().Header.MemberId != id {
 						t.Fatalf("%s: the member does not serve under its ID", name)
 					}
-					got, state, err := smallfile.Read(vfs.OS{}, path)
-					isDropped := name == smallfile.Founding && errors.Is(err, fs.ErrNotExist)
-					if !isDropped && (state != smallfile.Sound || !bytes.Equal(got, want)) {
+					got, state, err := datadir.ReadChecked(vfs.OS{}, path)
+					isDropped := name == datadir.Founding && errors.Is(err, fs.ErrNotExist)
+					if !isDropped && (state != datadir.Sound || !bytes.Equal(got, want)) {
 						t.Errorf("%s has %q, state %d, error %v; want %q", name, got, state, err, want)
 					}
 				}
@@ -70,7 +70,7 @@ func TestDamageDoesNotRenewForgottenFlag(t *testing.T) {
 		time.Sleep(70 * time.Second)
 		m.Stop()
 		kill(c.Members()[1:]...)
-		succeed(t, os.Truncate(smallFile(m, smallfile.Lineage), 10))
+		succeed(t, os.Truncate(smallFile(m, datadir.Lineage), 10))
 		m.Run()
 		expectAskedAgain(t, m)
 	})

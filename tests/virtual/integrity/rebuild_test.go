@@ -13,7 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/internal/writes"
+	"github.com/upkeep-kv/upkeep/tests/support/writes"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/autocompact"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )

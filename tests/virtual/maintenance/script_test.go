@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
-	"github.com/upkeep-kv/upkeep/tests/internal/unchanged"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/unchanged"
 )
 
 var probes = map[string]scenario.Probe{"shrinkage": shrinkage}

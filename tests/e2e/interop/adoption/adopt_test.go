@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // life describes the history of an etcd cluster before its adoption.
@@ -39,7 +39,7 @@ func TestAdopt(t *testing.T) {
 		"3.5, one member, users, killed":     {program: "etcd-3.5", members: 1, auth: true, killed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if l.program == "etcd-3.4" { // the gate has recordings of its directories, in server/boot
+			if l.program == "etcd-3.4" { // the gate has recordings of its directories, in server/cluster/boot
 				longrun.Only(t)
 			}
 			t.Parallel()

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestBesideEtcd34 checks that members of etcd 3.4 and of Upkeep never form a cluster, regardless of the order in which they are started.

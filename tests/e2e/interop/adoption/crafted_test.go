@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/member"
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
 )
 
 // TestAdoptRareEntries adds a lease checkpoint and other requests to the log of etcd. Each of them has an unknown
@@ -54,7 +54,7 @@ func TestAdoptRareEntries(t *testing.T) {
 			}
 			own := m.DataDir
 			copied := filepath.Join(t.TempDir(), "copy")
-			datadir.Copy(t, own, copied)
+			memberfiles.Copy(t, own, copied)
 			var hashes []uint32
 			for _, run := range []*proc.Member{
 				proc.Prepare(t, proc.Peer(t, program), "m0", copied, m.PeerURL, flags...),
@@ -105,7 +105,7 @@ func TestAdoptSecondForm(t *testing.T) {
 	t.Parallel()
 	m := proc.Start(t, proc.Peer(t, "etcd"), 1).Members[0]
 	m.Stop()
-	change := member.Change{Type: raftpb.ConfChangeAddLearnerNode, Member: member.Member{ID: 77}}
+	change := membership.Change{Type: raftpb.ConfChangeAddLearnerNode, Member: membership.Member{ID: 77}}
 	change.Member.PeerURLs, change.Member.IsLearner = []string{"http://127.0.0.1:1"}, true
 	cc := change.ConfChange()
 	data, err := proto.Marshal(&raftpb.ConfChangeV2{Context: cc.Context, Changes: []*raftpb.ConfChangeSingle{

@@ -6,7 +6,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -27,10 +27,10 @@ func TestWrongMembersInDatabase(t *testing.T) {
 				t.Fatal(err)
 			}
 			m.Stop()
-			own := member.Member{ID: list.Members[0].ID, Name: m.Name, PeerURLs: list.Members[0].PeerURLs, IsLearner: true}
-			gone := member.Member{ID: 0x77, Name: "gone", PeerURLs: []string{"http://gone:2380"}}
+			own := membership.Member{ID: list.Members[0].ID, Name: m.Name, PeerURLs: list.Members[0].PeerURLs, IsLearner: true}
+			gone := membership.Member{ID: 0x77, Name: "gone", PeerURLs: []string{"http://gone:2380"}}
 			update(t, m.DataDir, func(tx *bolt.Tx) error {
-				for _, wrong := range []member.Member{own, gone} {
+				for _, wrong := range []membership.Member{own, gone} {
 					if err := tx.Bucket(schema.Members.Bytes()).Put(wrong.Key(), wrong.Value()); err != nil {
 						return err
 					}

@@ -8,8 +8,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // TestRestoreSnapshotOfEtcd34 restores a snapshot of etcd 3.4, and starts a member from it. The snapshot is a database of etcd 3.5 from which

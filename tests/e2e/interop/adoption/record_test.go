@@ -14,14 +14,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/adoption/recorded"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/recorded"
 )
 
-var record = flag.Bool("record", false, "record the directories of etcd 3.4 in server/boot/testdata anew")
+var record = flag.Bool("record", false, "record the directories of etcd 3.4 in server/cluster/boot/testdata anew")
 
-// TestRecordEtcd34 records data directories of etcd 3.4 for the tests of server/boot, and the contents of these directories according to
+// TestRecordEtcd34 records data directories of etcd 3.4 for the tests of server/cluster/boot, and the contents of these directories according to
 // etcd. The members have the same names and peer URLs as those of package cluster. After `make bin/peer/etcd-3.4`, run
 //
 //	go test ./tests/e2e/interop/adoption -run TestRecordEtcd34 -record
@@ -142,7 +142,7 @@ func must[T any](v T, err error) T {
 
 // keep stores the directories of stopped members. Then it starts the members again, and stores the contents of the cluster as text.
 func keep(t *testing.T, c *proc.Cluster, name string) {
-	to := filepath.Join(proc.Root(t), "server", "boot", "testdata", "etcd-3.4", name)
+	to := filepath.Join(proc.Root(t), "server", "cluster", "boot", "testdata", "etcd-3.4", name)
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		t.Fatal(err)
 	}

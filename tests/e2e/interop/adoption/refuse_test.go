@@ -19,10 +19,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
 )
 
 // TestRefuse starts Upkeep with directories that it cannot use. Upkeep must state the reason and leave every file
@@ -54,7 +54,7 @@ func TestRefuse(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			datadir.Copy(t, plain.Members[0].DataDir, dir)
+			memberfiles.Copy(t, plain.Members[0].DataDir, dir)
 			c.change(t, dir)
 			refuses(t, plain.Members[0], dir, c.want)
 		})
@@ -127,7 +127,7 @@ func treeHash(t *testing.T, dir string) string {
 		}
 		var sum uint32
 		if !d.IsDir() {
-			sum = crc32.Checksum(bytes.TrimRight(datadir.Read(t, path), "\x00"), crc32.MakeTable(crc32.Castagnoli))
+			sum = crc32.Checksum(bytes.TrimRight(memberfiles.Read(t, path), "\x00"), crc32.MakeTable(crc32.Castagnoli))
 		}
 		fmt.Fprintf(&list, "%s %v %d %s %x\n", path, info.Mode(), info.Size(), info.ModTime().Format("15:04:05.000000000"), sum)
 		return nil

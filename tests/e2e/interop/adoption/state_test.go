@@ -11,8 +11,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/memberfiles"
 )
 
 // patience is the timeout for requests to a cluster.
@@ -171,7 +171,7 @@ func clone(t *testing.T, c *proc.Cluster, program string) {
 	t.Helper()
 	for _, m := range c.Members {
 		to := m.DataDir + "-copy"
-		datadir.Copy(t, m.DataDir, to)
+		memberfiles.Copy(t, m.DataDir, to)
 		m.Replace(program, to)
 	}
 }

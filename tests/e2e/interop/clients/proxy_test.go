@@ -10,9 +10,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestProxy watches through etcd's grpc-proxy. The proxy combines the watchers of a range, and takes the revision in the header of

@@ -39,8 +39,8 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 func hashOf(t *testing.T, password string) string {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // heldChanges are the changes to files that a script can hold.

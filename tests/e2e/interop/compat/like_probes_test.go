@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // This file has the probes of the scripts for --like=etcd that compare times, sizes or concurrent calls.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
-	"github.com/upkeep-kv/upkeep/tests/internal/unchanged"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/unchanged"
 )
 
 // likeScripts matches the scripts for --like=etcd. The comment above each line that differs names a row of

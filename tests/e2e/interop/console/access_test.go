@@ -3,8 +3,8 @@ package console
 import (
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // TestMemberServesConsole tests the console of a single member. Unlike the console of `upkeep local`, it cannot control

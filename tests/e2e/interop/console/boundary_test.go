@@ -6,8 +6,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/server/console"
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/server/api/console"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // brokenView is a module that replaces the view File. It throws an exception until window.repaired is set.

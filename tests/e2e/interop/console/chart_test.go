@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // story is the console of a virtual cluster, with the functions of testdata/chart.js.

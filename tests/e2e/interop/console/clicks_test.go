@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // control runs a command of `upkeep local` without a click, as if it was typed into the terminal.

@@ -4,7 +4,7 @@ package console
 import (
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // TestConsole tests all views, one after the other, on the same cluster. Each view starts with the state that the

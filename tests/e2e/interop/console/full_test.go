@@ -3,8 +3,8 @@ package console
 import (
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // fill clicks the button "Put 1 MiB" in the view File until a member exceeds its quota.

@@ -1,6 +1,6 @@
 package console
 
-import "github.com/upkeep-kv/upkeep/tests/browser"
+import "github.com/upkeep-kv/upkeep/tests/support/browser"
 
 func put(page *browser.Page, key, value string) {
 	page.Fill(".panel input[name=key]", key)

@@ -5,7 +5,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // enableAuth adds root with the password "p", and reader with "q", who may use the keys that begin with "open".

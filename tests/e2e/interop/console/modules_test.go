@@ -5,8 +5,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/server/console"
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/server/api/console"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // TestModules runs the tests of the modules that compute the picture of replication and the chart of the files.

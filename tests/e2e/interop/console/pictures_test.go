@@ -12,8 +12,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 var rewrite = flag.Bool("rewrite", false, "take the screenshots of docs/console.md again")

@@ -18,10 +18,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 var everyLesson = flag.Bool("every-lesson", true, "play all labs, missions and scenes in the playground")
@@ -81,7 +81,7 @@ func servePlayground(t testing.TB) (page *browser.Page, site, origin string) {
 	build.Dir = proc.Root(t)
 	proc.Run(t, build)
 	// Go caches the result of this test until a file changes that the test itself has opened.
-	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "cmd", "internal", "playground"))); err != nil {
+	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "cmd", "playground"))); err != nil {
 		t.Fatal(err)
 	}
 	return page, site, server.URL
@@ -254,7 +254,7 @@ func tryScene(p tab, site string) {
 	for _, page := range pages {
 		name := strings.TrimSuffix(filepath.Base(page), ".html")
 		if _, known := p.course().Titles["scenes/"+name]; name != "index" && !known {
-			p.t.Errorf("the scene %s has no file in cmd/internal/playground/lessons/scenes", name)
+			p.t.Errorf("the scene %s has no file in cmd/playground/lessons/scenes", name)
 		}
 	}
 	p.Open(sitePath + "scenes/index.html#revisions")

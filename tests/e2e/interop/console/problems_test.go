@@ -3,8 +3,8 @@ package console
 import (
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // The Maintenance view shows the problems of the status for as long as they last.

@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // row returns the CSS selector of a member's name in the picture of replication.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 var stepsDir = flag.String("steps", "", "directory in which TestPublishedScenes saves a screenshot of each step of each scene")

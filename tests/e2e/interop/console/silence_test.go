@@ -3,7 +3,7 @@ package console
 import (
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // Once the member that serves the page has ended, the page knows nothing about the others.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 // mostly waits until one of the four parts takes more than half of a bar in the view File.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 var screensDir = flag.String("screens", "", "save screens of the console and the playground in this directory")

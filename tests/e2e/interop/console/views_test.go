@@ -3,7 +3,7 @@ package console
 import (
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/browser"
 )
 
 func file(page *browser.Page) {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
 )
 
 // resolve returns the addresses of SERVICE.NAMESPACE.svc.cluster.local, or of one pod below this name.

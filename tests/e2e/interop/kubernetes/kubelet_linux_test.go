@@ -16,8 +16,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server"
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
 )
 
 // tick is the interval at which the kubelet looks for changes.

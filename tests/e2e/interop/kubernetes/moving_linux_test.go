@@ -10,9 +10,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // claim creates a claim that all pods can mount, and returns its directory.

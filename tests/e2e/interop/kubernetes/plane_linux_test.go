@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/certs"
-	"github.com/upkeep-kv/upkeep/tests/internal/netns"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
+	"github.com/upkeep-kv/upkeep/tests/support/netns"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/writes"
 )
 
 // callTimeout is long, because a write counts as failed after it, also on a busy machine.

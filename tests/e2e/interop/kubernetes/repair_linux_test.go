@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // repairInstallation corrects the mistakes of a first installation with upgrades, and with the commands that the chart and the log name.

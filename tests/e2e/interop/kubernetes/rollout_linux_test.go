@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // upgradeWithMistakes checks that an image or a setting with which no member could start reaches no pod.

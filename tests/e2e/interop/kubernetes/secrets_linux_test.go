@@ -14,8 +14,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/certs"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/certs"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // rotateSecrets replaces the certificates and a password of a running cluster.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 const (

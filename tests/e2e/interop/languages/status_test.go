@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
 )
 
 // TestStatusFields checks that each package has every field of the status. The suites give all fields a value other

@@ -3,8 +3,8 @@ package mixed
 import (
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestChangeOverAndBack replaces the members of an etcd cluster with members of Upkeep, one by one, while clients

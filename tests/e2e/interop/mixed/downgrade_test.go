@@ -8,9 +8,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestDowngradeToOlderEtcd changes an Upkeep cluster back to an older etcd, in the same way as an etcd cluster: the

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestMixedCluster kills and stops members, replaces their program, and changes the membership at random, while

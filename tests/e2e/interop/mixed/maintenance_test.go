@@ -14,9 +14,9 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // small returns flags that make Upkeep defragment even small files, without the usual pauses between maintenance tasks.

@@ -15,10 +15,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // changeMembers requests membership changes through random members, of which many are refused. It changes only

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestRemovedWhileDown checks that a member that was removed while it was down learns this from members that run the

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestStateTransfer checks that a member gets a state transfer if the log no longer has the entries that it missed

@@ -17,10 +17,10 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/internal/writes"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/wait"
+	"github.com/upkeep-kv/upkeep/tests/support/writes"
 )
 
 // TestUpgradeNearQuota upgrades members whose data takes 80 % of their quota, and then goes back. Meanwhile, clients

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/releases"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/releases"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestUpgradeAndBack replaces the members of the newest release with those of this source, one by one, while clients

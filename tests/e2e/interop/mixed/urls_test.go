@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
 
 // TestMemberUpdate changes the peer URLs of a member of etcd and of a member of Upkeep. Members that run the other

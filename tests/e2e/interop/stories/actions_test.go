@@ -11,7 +11,7 @@ import (
 	"time"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // action is a probe of the stories: the work of a client in one step. It returns what the client has seen.

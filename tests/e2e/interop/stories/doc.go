@@ -1,6 +1,6 @@
 // Package stories searches for differences between etcd and --like=etcd.
 //
-// A story is a script of package tests/internal/scenario. It is played once on processes of etcd, and once on virtual
+// A story is a script of package tests/support/scenario. It is played once on processes of etcd, and once on virtual
 // members with a frozen clock, as in the tests of users. Each step yields one observation:
 //
 //	upkeep local --members=3

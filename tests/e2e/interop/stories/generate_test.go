@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/harness/verbs"
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/harness/verbs"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // grammar lists the replacements for each symbol. Semicolons separate steps. A step that begins with a member is a

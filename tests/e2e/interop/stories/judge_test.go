@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // firstDifference returns the first step whose observation the plays on etcd do not justify, or -1.

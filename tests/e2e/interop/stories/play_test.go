@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 const (

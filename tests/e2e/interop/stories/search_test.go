@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
-	"github.com/upkeep-kv/upkeep/tests/internal/shrink"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/shrink"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // This file has the actions of etcd's Go client, which renews its lease, repeats calls and logs in by itself.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/scenario"
 )
 
 // This file has the actions whose calls outlast their step.

@@ -1,0 +1,27 @@
+// This part of the package recognizes the temporary files that a member writes next to its database.
+//
+// A member writes a file under a temporary name, and renames it when it is complete. If the member is killed in
+// between, the file stays until the next start removes it. Such a file may be empty or incomplete, and its name may end
+// like that of a finished file, as in tmp-restore.db. It is not a sign of damage.
+
+package datadir
+
+import "regexp"
+
+// TemporaryPrefix begins the names of these files.
+const TemporaryPrefix = "tmp"
+
+// These are the exact names, because an operator may keep files with similar ones in the same directory.
+var (
+	probes = regexp.MustCompile(`^tmp-(writable|sync)-[0-9]+$`)
+	others = regexp.MustCompile(`^tmp(` +
+		`[0-9]+|` + // etcd receives a database under this name
+		`-upload\.db[0-9]*|-image|-rebuild\.db|-restore\.db|-index\.checkpoint|-[0-9a-f]{16}-[0-9a-f]{16}\.snap|` +
+		`-(founding|lineage|rebuild)\.json|-(full-disk|users-file)\.mark|-log\.id|-db\.seal)$`)
+)
+
+// IsTemporary reports whether a file with this name, in the directory of the database, is temporary.
+func IsTemporary(name string) bool { return IsProbe(name) || others.MatchString(name) }
+
+// IsProbe reports whether a file with this name only tests its directory. The directory of the log can have such files.
+func IsProbe(name string) bool { return probes.MatchString(name) }

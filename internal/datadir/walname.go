@@ -1,0 +1,31 @@
+// This part of the package gives the segments of a log their names, and recognizes them.
+//
+// Code that moves or removes a log must not rely on the ending .wal, because --wal-dir may be a directory in which an
+// operator keeps other files with this ending.
+
+package datadir
+
+import (
+	"fmt"
+	"path/filepath"
+)
+
+// SegmentSuffix ends the name of each segment.
+const SegmentSuffix = ".wal"
+
+// SegmentName returns the name of the segment with a sequence number and a first index.
+func SegmentName(seq, first uint64) string {
+	return fmt.Sprintf("%016x-%016x%s", seq, first, SegmentSuffix)
+}
+
+// ParseSegmentName is the inverse of Format. ok is false for a name that Format does not give.
+func ParseSegmentName(name string) (seq, first uint64, ok bool) {
+	_, err := fmt.Sscanf(name, "%016x-%016x", &seq, &first)
+	return seq, first, err == nil && SegmentName(seq, first) == name
+}
+
+// IsSegment reports whether the file at path has the name of a segment.
+func IsSegment(path string) bool {
+	_, _, ok := ParseSegmentName(filepath.Base(path))
+	return ok
+}

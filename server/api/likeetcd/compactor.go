@@ -1,0 +1,53 @@
+package likeetcd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
+)
+
+const (
+	// longestCycle is the longest time between two periodic compactions, apart from the first.
+	longestCycle = time.Hour
+	// samplesPerCycle is how often a member notes its revision between two periodic compactions.
+	samplesPerCycle = 10
+	// revisionCycle is the time between two compactions that keep a number of revisions.
+	revisionCycle = 5 * time.Minute
+)
+
+// Compact compacts the history on etcd's schedule, until ctx ends. The schedule begins anew with each start of the member. Only the leader
+// compacts. After a failure, it tries again at its next opportunity.
+func Compact(ctx context.Context, cluster autocompact.Cluster, keep autocompact.Retention) {
+	compact := func(rev int64) (done bool) {
+		return cluster.IsLeader() && (rev <= cluster.CompactRevision() ||
+			cluster.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d: retention is %s", rev, &keep)) == nil)
+	}
+	switch {
+	case keep.Period > 0:
+		keepPeriod(ctx, keep.Period, cluster.Revision, compact)
+	case keep.Revisions > 0:
+		for routine.Sleep(ctx, revisionCycle) == nil {
+			if rev := cluster.Revision() - keep.Revisions; rev > 0 {
+				compact(rev)
+			}
+		}
+	}
+}
+
+// keepPeriod compacts for the first time after a whole period, and then once in each cycle, at the revision of a period ago.
+func keepPeriod(ctx context.Context, period time.Duration, revision func() int64, compact func(rev int64) bool) {
+	cycle := min(period, longestCycle)
+	step := max(cycle/samplesPerCycle, time.Millisecond)
+	samples, compacted := []int64{revision()}, int64(0)
+	for due := time.Now().Add(period); routine.Sleep(ctx, step) == nil; {
+		if oldest := samples[0]; !time.Now().Before(due) && oldest != compacted && compact(oldest) {
+			compacted, due = oldest, time.Now().Add(cycle)
+		}
+		if samples = append(samples, revision()); len(samples) > int(period/step)+1 {
+			samples = samples[1:]
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package likeetcd
+
+import (
+	"context"
+	"slices"
+
+	"github.com/upkeep-kv/upkeep/mvcc"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/api/rpc"
+	"github.com/upkeep-kv/upkeep/server/state/apply"
+)
+
+// If a range has a sort target but no sort order, etcd sorts only the first limit + 1 pairs in key order. This file
+// asks the store for these pairs, and sorts them afterwards.
+
+// limitsFirst reports whether etcd applies the limit of a range before it sorts. With a filter, it reads all pairs.
+func limitsFirst(r *pb.RangeRequest) bool {
+	return r.GetLimit() > 0 && r.SortTarget != pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_NONE &&
+		r.MinModRevision|r.MaxModRevision|r.MinCreateRevision|r.MaxCreateRevision == 0
+}
+
+// unsorted returns the request for the pairs that etcd reads for r.
+func unsorted(r *pb.RangeRequest) *pb.RangeRequest {
+	if !limitsFirst(r) {
+		return r
+	}
+	return &pb.RangeRequest{
+		Key: r.Key, RangeEnd: r.RangeEnd, Revision: r.Revision, Serializable: r.Serializable,
+		CountOnly: r.CountOnly, KeysOnly: fromIndex(r), Limit: max(r.Limit, r.Limit+1), // the sum may overflow
+	}
+}
+
+// unsortedTxn returns a copy of r with unsorted ranges.
+func unsortedTxn(r *pb.TxnRequest) *pb.TxnRequest {
+	return &pb.TxnRequest{Compare: r.Compare, Success: unsortedOps(r.Success), Failure: unsortedOps(r.Failure)}
+}
+
+func unsortedOps(ops []*pb.RequestOp) []*pb.RequestOp {
+	ops = slices.Clone(ops)
+	for i, op := range ops {
+		if r := op.GetRequestRange(); r != nil {
+			ops[i] = &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: unsorted(r)}}
+		} else if txn := op.GetRequestTxn(); txn != nil {
+			ops[i] = &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: unsortedTxn(txn)}}
+		}
+	}
+	return ops
+}
+
+// sortLate turns the response to unsorted(r) into that to r.
+func sortLate(r *pb.RangeRequest, response *pb.RangeResponse) {
+	if response == nil || !limitsFirst(r) {
+		return
+	}
+	sorted, _ := apply.Range(context.Background(), fetched{response}, r) // fetched never fails
+	response.Kvs, response.More = sorted.Kvs, sorted.More
+}
+
+// fetched is a store with the pairs of a response.
+type fetched struct{ response *pb.RangeResponse }
+
+func (f fetched) Range(context.Context, []byte, []byte, mvcc.RangeOptions) (*mvcc.RangeResult, error) {
+	return &mvcc.RangeResult{KVs: f.response.Kvs}, nil
+}
+
+// lateSorts sorts ranges and read-only transactions as etcd does.
+type lateSorts struct{ rpc.LimitedKV }
+
+func (s lateSorts) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
+	response, err := s.LimitedKV.RangeWithin(ctx, unsorted(req), maxBytes)
+	sortLate(req, response)
+	return response, err
+}
+
+func (s lateSorts) ReadTxnWithin(ctx context.Context, req *pb.TxnRequest, maxBytes int64) (*pb.TxnResponse, error) {
+	response, err := s.LimitedKV.ReadTxnWithin(ctx, unsortedTxn(req), maxBytes)
+	eachRange(req, response, sortLate)
+	return response, err
+}
+
+func (s lateSorts) RangeBytes(ctx context.Context, req *pb.RangeRequest) (int64, error) {
+	return s.LimitedKV.RangeBytes(ctx, unsorted(req))
+}

@@ -1,0 +1,83 @@
+package services
+
+import (
+	"context"
+
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/lease"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/server/state/proposal"
+)
+
+// Grants implements rpc.Proposer. It passes all commands to the log, and prepares the grants of leases.
+//
+// A restore to an older revision can leave orphans: keys that name a lease that does not exist. If this ID were granted
+// again, a member would attach them to the new lease at its next start, and not before. So the revocation would delete
+// them on some members only. Grants prevents this with ordinary puts, which all releases and etcd apply alike.
+type Grants struct {
+	Log    proposal.Log
+	Lessor *lease.Lessor
+	Store  *mvcc.Store
+}
+
+// Propose proposes a client's command, and returns its result.
+func (g Grants) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, error) {
+	if req.LeaseGrant != nil {
+		if err := g.detachOrphans(ctx, req.LeaseGrant.ID); err != nil {
+			return nil, err
+		}
+	}
+	return g.Log.Propose(ctx, req)
+}
+
+// detachBytes is the approximate size of a transaction that detaches orphans.
+const detachBytes = 32 << 10
+
+// detachOrphans writes the orphans of a lease again, without the lease. It needs no linearizable read: keys become
+// orphans only before a cluster starts, so a member that lags misses none.
+func (g Grants) detachOrphans(ctx context.Context, id int64) error {
+	for keys := g.Lessor.Orphans(id); len(keys) > 0; {
+		txn, used, err := g.nextDetachment(ctx, id, keys)
+		if err != nil || g.Lessor.Exists(id) { // if the lease exists, the keys may belong to it
+			return err
+		}
+		if len(txn.Success) == 0 {
+			keys = keys[used:]
+			continue
+		}
+		// The transaction fails if one of the keys has changed, so the next round reads the same keys again.
+		if err := g.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Txn: txn}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nextDetachment returns a transaction that detaches those of the first keys that still name the lease, and the number
+// of keys that it has examined.
+func (g Grants) nextDetachment(ctx context.Context, id int64, keys []string) (txn *pb.TxnRequest, used int, err error) {
+	txn = &pb.TxnRequest{}
+	for size := 0; used < len(keys) && size < detachBytes; used++ {
+		found, err := g.Store.Range(ctx, []byte(keys[used]), nil, mvcc.RangeOptions{KeysOnly: true})
+		if err != nil {
+			return nil, 0, err
+		}
+		if len(found.KVs) == 1 && found.KVs[0].Lease == id {
+			compare, put := detachment(found.KVs[0])
+			txn.Compare, txn.Success = append(txn.Compare, compare), append(txn.Success, put)
+			size += compare.SizeVT() + put.SizeVT()
+		}
+	}
+	return txn, used, nil
+}
+
+// detachment returns the condition that a pair is unchanged, and a put that keeps its value and removes its lease.
+func detachment(kv *mvccpb.KeyValue) (*pb.Compare, *pb.RequestOp) {
+	unchanged := &pb.Compare{
+		Key: kv.Key, Target: pb.Compare_MOD, Result: pb.Compare_EQUAL,
+		TargetUnion: &pb.Compare_ModRevision{ModRevision: kv.ModRevision},
+	}
+	put := &pb.PutRequest{Key: kv.Key, IgnoreValue: true}
+	return unchanged, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
+}

@@ -1,0 +1,60 @@
+package selfcheck
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/cluster/joining"
+	"github.com/upkeep-kv/upkeep/server/cluster/lineage"
+)
+
+// A restored member derives its lineage from its snapshot, because it must agree with members that are restored later.
+// This is only a guess. Until a leader has written to its log, the member corrects it and starts again, if it meets
+//
+//	a member of its lineage that knows a longer log of it   the snapshot was restored again: it takes the next lineage
+//	a member with one of those next lineages                it takes this lineage
+//	a cluster that waits for its first start                the others were restored under a program without lineages:
+//	                                                        it joins them, and takes their database in case it differs
+
+var errOutrun = errors.New("this member was restored from a snapshot, but other members still run with their data " +
+	"from before: stop or restore all of them, and start this member again")
+
+// isJustRestored reports whether this member has data, but has not published that it was part of a running cluster.
+func (c *Checker) isJustRestored() bool { return c.HasData && c.LogReaches().Term == 1 }
+
+// settleRestore stops a member that was just restored if its lineage is wrong, and then returns true. outrun says
+// whether a peer had reported a longer log of this member before the survey began.
+func (c *Checker) settleRestore(s joining.Survey, outrun bool) bool {
+	var change func(*lineage.Record)
+	reason := "the same snapshot was restored before, and this member belongs to the later restore"
+	switch {
+	case !c.isJustRestored():
+		return false
+	case s.Later != 0:
+		change = func(r *lineage.Record) { r.Next = s.Later }
+	case outrun && s.HasRun:
+		change = func(r *lineage.Record) { r.Next = lineage.Again(c.Lineage()) }
+	case outrun: // that peer has no lineage, so nothing would keep the two clusters apart
+		c.Fail(errOutrun)
+		return true
+	case s.Awaited:
+		reason = "this restored member starts for the first time, and its cluster has run without it"
+		c.Note(boot.Note{Reason: reason, Automatic: true})
+		change = func(r *lineage.Record) { r.Lineage = c.ClusterID }
+	default:
+		return false
+	}
+	if err := c.ChangeRecord(change); err != nil {
+		c.Fail(fmt.Errorf("%s, but this cannot be stored: %w", reason, err))
+	} else {
+		c.Fail(startAgainError(reason))
+	}
+	return true
+}
+
+// startAgainError is ErrStartAgain with another text.
+type startAgainError string
+
+func (e startAgainError) Error() string { return string(e) + ", so it must start again" }
+func (startAgainError) Unwrap() error   { return ErrStartAgain }

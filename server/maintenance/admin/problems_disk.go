@@ -1,0 +1,60 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
+// diskProblems returns a line for each member whose disk has little free space.
+func diskProblems(members []*schedulepb.Figures) (found []string) {
+	for _, f := range members {
+		if text := diskProblem(f, members); text != "" {
+			found = append(found, text)
+		}
+	}
+	return found
+}
+
+func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
+	d, name := f.FullDisk, maintenance.NameOf(f)
+	if d == nil {
+		if f.File > 0 && f.DiskFree >= 0 && f.DiskFree < reserve.Warning {
+			return fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: free space, "+
+				"because writes are refused before it is full", name, f.DiskFree>>20)
+		}
+		return ""
+	}
+	sizes := fmt.Sprintf("%s has %.1f MiB of free space and needs %.1f MiB",
+		d.Path, mebibytes(d.Free), mebibytes(d.Needed))
+	switch {
+	case d.ForState:
+		return fmt.Sprintf("the disk of %s has no room for the leader's database, so %s cannot catch up: %s; "+
+			"free space there, or %s", name, name, sizes, withoutMoreSpace(f, members))
+	case f.NoSpace: // the advice is next to the alarm
+		return fmt.Sprintf("writes are refused because the disk of %s is nearly full: %s", name, sizes)
+	case f.WritesWaitFor != "":
+		return fmt.Sprintf("writes to %s wait for room, because its disk is nearly full: %s", name, sizes)
+	}
+	return fmt.Sprintf("the disk of %s is nearly full: %s; "+
+		"free space there, because the other members continue without this one", name, sizes)
+}
+
+// withoutMoreSpace returns the remedy for a member that lacks the space for the leader's file next to its own.
+func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) string {
+	if i := slices.IndexFunc(members, (*schedulepb.Figures).GetIsLeader); i >= 0 {
+		leader := members[i]
+		packed := leader.GetAccount().GetPacked()
+		if packed > 0 && packed+reserve.Last <= f.FullDisk.Free {
+			return "shrink the leader's file with " +
+				cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
+		}
+	}
+	return "replace the member with an empty one, which needs no space for its old file"
+}
+
+func mebibytes(n int64) float64 { return float64(n) / (1 << 20) }

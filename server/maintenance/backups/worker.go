@@ -1,0 +1,428 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/state/apply"
+	"github.com/upkeep-kv/upkeep/server/state/schedule"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// Config configures a Worker. All fields except Open, Lineage, CatchUp, HasLeader and those of Observer are required.
+type Config struct {
+	Backend    *backend.Backend
+	Store      *mvcc.Store
+	ClusterID  uint64
+	MemberID   uint64
+	MemberName string
+	// Lineage and CatchUp provide the fields of backup.Claim with these names.
+	Lineage func() uint64
+	CatchUp func(context.Context) error
+	// HasLeader reports whether this member knows a leader.
+	HasLeader func() bool
+	// Scratch is a directory in which backups are restored to verify them. No other member may use it.
+	Scratch string
+	// Schedule is the replicated schedule. It contains the policy and, in its outcomes, the times of the last backups.
+	Schedule *schedule.State
+	// Flags is the policy from the member's flags. It is used for parts that the schedule does not set.
+	Flags *schedulepb.Policy
+	// Timeline contains the replicated samples of revisions, which retention uses.
+	Timeline *apply.Timeline
+	// Histories requests the hashes of all members, which are compared before a backup is taken.
+	Histories integrity.Cluster
+	// Pace slows the verification of backups down while there are requests.
+	Pace     *pace.Governor
+	Logger   *zap.Logger
+	Observer Observer
+	// Now returns the time of this member's clock.
+	Now func() time.Time
+	// Open opens the backup store at a location. If nil, backup.OpenStore is used, which supports directories only.
+	Open func(location string) (backup.Store, error)
+}
+
+// Observer has callbacks for metrics. Each of them may be nil.
+type Observer struct {
+	// Taken is called after each successful backup of this member.
+	Taken func(m *backup.Manifest, took time.Duration)
+	// Failed is called after each failed backup.
+	Failed func()
+	// Removed is called with the number of backups that retention has removed, if there are any.
+	Removed func(n int)
+	// Held is called with the totals of this cluster's backups in the repository.
+	Held func(backup.Totals)
+}
+
+// Worker takes the backups of one member. It implements maintenance.Worker.
+type Worker struct {
+	cfg   Config
+	clock *clock
+
+	mu           sync.Mutex
+	repositories map[string]*backup.Repository // by location; kept because they cache manifests
+
+	// warned means that this process has reported a RemainsError.
+	warned atomic.Bool
+}
+
+// NewWorker returns the worker of a member. It removes files that an earlier process has left in the scratch directory.
+func NewWorker(cfg Config) *Worker {
+	if err := backup.Tidy(cfg.Scratch); err != nil {
+		cfg.Logger.Warn("failed to remove the remaining files of a backup verification", zap.String("dir", cfg.Scratch), zap.Error(err))
+	}
+	c := &clock{revision: cfg.Store.Revision, now: cfg.Now, hasLeader: cfg.HasLeader, catchUp: cfg.CatchUp}
+	return &Worker{cfg: cfg, clock: c, repositories: make(map[string]*backup.Repository)}
+}
+
+// SampleRevisions records which revision is current at which time, for restores to a point in time. It does so while backups are enabled,
+// until ctx ends.
+func (w *Worker) SampleRevisions(ctx context.Context) {
+	w.clock.run(ctx, func() bool { return w.policy().GetEnabled() }, w.cfg.Schedule.Changed)
+}
+
+// source returns the Source for a backup of this member. The times in a backup are by the clock of the member that has started the task,
+// usually the leader (see maintenance.Now). So the times of this member's samples are converted to that clock.
+func (w *Worker) source(ctx context.Context) *Source {
+	// maintenance.Now returns the time by the clock of the member that has started the task. The difference is usually 0.
+	ahead := w.cfg.Now().Sub(maintenance.Now(ctx)).Round(time.Second)
+	return &Source{
+		Backend: w.cfg.Backend, Store: w.cfg.Store, Logger: w.cfg.Logger,
+		Known: func(after int64) []backup.Sample { return w.samples(after, ahead) },
+	}
+}
+
+// discardingSource lets backup.Run leave the file of its test restore to the backend, which frees it in the background.
+type discardingSource struct{ *Source }
+
+func (s discardingSource) Discard(path string) error { return s.Backend.Discard(path) }
+
+// samples returns the samples of revisions above rev: the member's own samples and the replicated ones. ahead is how far this member's
+// clock is ahead of the clock by which the backup records times. The times of the member's own samples are converted to that clock.
+func (w *Worker) samples(rev int64, ahead time.Duration) []backup.Sample {
+	out := w.clock.after(rev)
+	for i := range out {
+		out[i].Time = out[i].Time.Add(-ahead)
+		if since := &out[i].UnseenSince; !since.IsZero() {
+			*since = since.Add(-ahead)
+		}
+	}
+	for _, s := range w.cfg.Timeline.After(rev) {
+		out = append(out, backup.Sample{Time: s.Time, Revision: s.Revision})
+	}
+	return out
+}
+
+// policy returns the effective backup policy.
+func (w *Worker) policy() *schedulepb.BackupPolicy {
+	return maintenance.InForce(w.cfg.Schedule.Now(), w.cfg.Flags).GetBackup()
+}
+
+// Newest returns the time of the cluster's newest backup in seconds since the Unix epoch, or 0 if no backup is known.
+func (w *Worker) Newest() float64 {
+	newest, _ := maintenance.KnownBackups(w.cfg.Schedule.Now())
+	if newest.IsZero() {
+		return 0
+	}
+	return float64(newest.UnixNano()) / 1e9
+}
+
+// Age returns the age of the newest backup in seconds, for alerts. It is 0 if backups are disabled, and infinite if no backup is known or
+// its time lies in the future. A restored cluster that lacks only a destination has not disabled its backups.
+func (w *Worker) Age() float64 {
+	newest, _ := maintenance.KnownBackups(w.cfg.Schedule.Now())
+	newest = maintenance.Passed(w.cfg.Now(), newest)
+	switch {
+	case !w.policy().GetEnabled() && !maintenance.FollowsFlags(w.cfg.Schedule.Now().Policy.GetBackup()):
+		return 0
+	case newest.IsZero():
+		return math.Inf(1)
+	}
+	return max(0, w.cfg.Now().Sub(newest).Seconds())
+}
+
+// CheckDestination returns an error if this member cannot open the location.
+func (w *Worker) CheckDestination(location string) error {
+	return CheckDestination(location, w.cfg.Open)
+}
+
+// Repository returns the repository at a location, or an error if this member cannot open the location.
+func (w *Worker) Repository(location string) (*backup.Repository, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if r := w.repositories[location]; r != nil {
+		return r, nil
+	}
+	r, err := Repository(location, w.cfg.Open)
+	if err != nil {
+		return nil, err
+	}
+	w.repositories[location] = r
+	return r, nil
+}
+
+// Run takes the backup for a task, and then removes the backups that retention does not keep.
+func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+	start := time.Now()
+	ctx = backup.WithClock(ctx, func() time.Time { return maintenance.Now(ctx) })
+	outcome := &schedulepb.Outcome{}
+	var m *backup.Manifest
+	var r *backup.Repository
+	settings, err := maintenance.ParseBackup(task.Parameters)
+	if err == nil {
+		r, err = w.Repository(settings.Destination)
+	}
+	if err == nil {
+		m, err = w.take(ctx, r, settings, task, report)
+	}
+	if err != nil {
+		if w.cfg.Observer.Failed != nil && !errors.Is(context.Cause(ctx), maintenance.ErrGaveWay) {
+			w.cfg.Observer.Failed()
+		}
+		outcome = w.Carry("")
+		notFound := errors.Is(err, backup.ErrMissing) || errors.Is(err, backup.ErrLocation) ||
+			errors.Is(err, backup.ErrOtherCluster)
+		if notFound && !settings.Elsewhere {
+			why := strings.TrimPrefix(err.Error(), "backup: ")
+			w.setOutlook(outcome, backup.Outlook{Problem: "a restore would find no backup of this cluster: " + why})
+		}
+		return outcome, err
+	}
+	if w.cfg.Observer.Taken != nil {
+		w.cfg.Observer.Taken(m, time.Since(start))
+	}
+	newest, full := maintenance.KnownBackups(w.cfg.Schedule.Now())
+	outcome.Bytes, outcome.Hash = m.Object.SizeBytes, m.Hash.Hash
+	outcome.Message = describe(m)
+	if settings.Elsewhere {
+		outcome.Details = append(w.details(newest, full), memoryDetail(m.Memory()))
+		return outcome, nil
+	}
+	if m.Kind == backup.Full {
+		full = m.TakenAt
+	}
+	removed, totals, err := w.prune(ctx, r, settings, m.Branch.Name)
+	remains := new(backup.RemainsError)
+	switch {
+	case err == nil:
+		full = totals.NewestFull
+	case errors.As(err, &remains):
+		full = totals.NewestFull
+		// Only an operator can change this, and one message is enough.
+		if !w.warned.Swap(true) {
+			w.cfg.Logger.Warn("old backups were removed, but still need space in the repository", zap.String("reason", remains.Reason))
+			outcome.Message += "; " + remains.Reason
+		}
+	default:
+		// This does not fail the task, because the new backup is good.
+		w.cfg.Logger.Warn("failed to remove old backups", zap.Error(err))
+		outcome.Message += "; old backups could not be removed: " + err.Error()
+	}
+	if removed > 0 {
+		outcome.Message += fmt.Sprintf("; removed %d old backups", removed)
+	}
+	outcome.Details = append(w.details(m.TakenAt, full, w.repositoryAt(settings.Destination)),
+		&schedulepb.Parameter{Name: "id", Value: m.ID}, memoryDetail(m.Memory()))
+	w.survey(ctx, r, m.Branch.Name, outcome)
+	return outcome, nil
+}
+
+// Scratch returns the directory in which backups are restored to verify them.
+func (w *Worker) Scratch() string { return w.cfg.Scratch }
+
+// Carry returns an outcome for a task that has taken no backup. It repeats the details of the last backups, because the planner reads
+// them from the newest outcome.
+func (w *Worker) Carry(message string) *schedulepb.Outcome {
+	newest, full := maintenance.KnownBackups(w.cfg.Schedule.Now())
+	outcome := &schedulepb.Outcome{Message: message, Details: w.details(newest, full)}
+	if memory := maintenance.BackupMemory(w.cfg.Schedule.Now()); memory != "" {
+		outcome.Details = append(outcome.Details, &schedulepb.Parameter{Name: maintenance.DetailMemory, Value: memory})
+	}
+	return outcome
+}
+
+func describe(m *backup.Manifest) string {
+	verified := "not verified"
+	if m.Good() {
+		verified = m.Verification.Method + " to verify it"
+	}
+	text := fmt.Sprintf("%s backup of revisions %d to %d, %s, %s", m.Kind, m.FirstRevision(), m.ToRevision,
+		humanize.IBytes(uint64(m.Object.SizeBytes)), verified)
+	if m.Kind == backup.Full && m.Reason != "" {
+		text += ": " + m.Reason
+	}
+	return text
+}
+
+// maxRepositories limits the number of repositories in an outcome. The ones that were used least recently are dropped.
+const maxRepositories = 8
+
+// details returns the details of an outcome: the times of the newest backups, the last outlook, and the repositories
+// that the cluster has used. current is the repository of this task, if it has used one.
+func (w *Worker) details(newest, full time.Time, current ...string) (out []*schedulepb.Parameter) {
+	add := func(name string, at time.Time) {
+		if !at.IsZero() {
+			out = append(out, &schedulepb.Parameter{Name: name, Value: strconv.FormatInt(at.UnixNano(), 10)})
+		}
+	}
+	add(maintenance.DetailBackupAt, newest)
+	add(maintenance.DetailFullAt, full)
+	if outlook := maintenance.BackupOutlook(w.cfg.Schedule.Now()); outlook != "" {
+		out = append(out, &schedulepb.Parameter{Name: maintenance.DetailOutlook, Value: outlook})
+	}
+	used := slices.DeleteFunc(maintenance.KnownRepositories(w.cfg.Schedule.Now()), func(r string) bool { return slices.Contains(current, r) })
+	used = append(used, current...)
+	for _, r := range used[max(0, len(used)-maxRepositories):] {
+		out = append(out, &schedulepb.Parameter{Name: maintenance.DetailRepository, Value: r})
+	}
+	return out
+}
+
+// repositoryAt returns the value of maintenance.DetailRepository for a location.
+func (w *Worker) repositoryAt(location string) string {
+	return backup.HexID(w.cfg.ClusterID).String() + " " + location
+}
+
+func (w *Worker) take(
+	ctx context.Context, r *backup.Repository, s maintenance.BackupSettings, task *schedulepb.Task,
+	report pace.ProgressFunc,
+) (*backup.Manifest, error) {
+	kind, reason, claim := backup.Full, task.Reason, w.claim(task)
+	if !s.Full {
+		why, err := w.fullDue(ctx, r, claim.Memory.Branch.Name, s.FullInterval)
+		if err != nil {
+			return nil, err
+		}
+		if why == "" {
+			kind = backup.Incremental
+		} else {
+			reason = why
+		}
+	}
+	return backup.Run(ctx, backup.Options{
+		Repository: r, Source: discardingSource{w.source(ctx)},
+		ClusterID: w.cfg.ClusterID, MemberID: w.cfg.MemberID, MemberName: w.cfg.MemberName,
+		Kind: kind, Reason: reason, DatabaseBytes: w.cfg.Backend.Sizes().File, Compress: s.Compress, Verify: !s.SkipVerify,
+		Scratch: w.cfg.Scratch, Progress: report, Logger: w.cfg.Logger, Agree: w.agreesWithOthers, Pace: w.cfg.Pace,
+		UsedBefore: slices.Contains(maintenance.KnownRepositories(w.cfg.Schedule.Now()), w.repositoryAt(s.Destination)),
+		Claim:      claim,
+	})
+}
+
+// fullDue returns the reason why the next backup must be a full one, or "" if it may be incremental. It reads the repository, because the
+// schedule may no longer contain the outcome of the last full backup.
+func (w *Worker) fullDue(
+	ctx context.Context, r *backup.Repository, branch string, interval time.Duration,
+) (string, error) {
+	if interval <= 0 {
+		return "", nil
+	}
+	inventory, err := r.List(ctx)
+	if err != nil {
+		return "", err
+	}
+	inventory = inventory.OfBranch(branch)
+	full := inventory.Totals(0).NewestFull
+	if age := maintenance.Now(ctx).Sub(full); !full.IsZero() && age >= interval {
+		return fmt.Sprintf("the last full backup was taken %s ago, and one is due every %s", age.Truncate(time.Second), interval), nil
+	}
+	return w.grown(inventory), nil
+}
+
+// grownBytes is the minimum growth of the store that triggers an early full backup.
+const grownBytes = 16 << 20
+
+// grown returns the reason for an early full backup, or "" if none is needed. A full backup is taken early if the store has doubled since
+// the last one.
+//
+// The first full backup of a new cluster is almost empty. Without another full backup, a restore would have to read all data of the
+// first day from incremental backups. A store rarely doubles, so this adds only a few full backups.
+func (w *Worker) grown(inventory *backup.Inventory) string {
+	held, inUse := int64(-1), w.cfg.Backend.Sizes().Live()
+	for _, m := range inventory.Backups {
+		if m.Kind == backup.Full {
+			held = m.Object.ContentBytes // the backups are in order, so the newest full backup remains
+		}
+	}
+	if held < 0 || inUse < 2*held || inUse-held < grownBytes {
+		return ""
+	}
+	return fmt.Sprintf("%s are in use, and the last full backup has %s", humanize.IBytes(uint64(inUse)), humanize.IBytes(uint64(held)))
+}
+
+// prune removes the backups that retention does not keep, and returns the totals of the remaining ones.
+func (w *Worker) prune(
+	ctx context.Context, r *backup.Repository, s maintenance.BackupSettings, branch string,
+) (removed int, totals backup.Totals, err error) {
+	byMajority := backup.WithClock(ctx, func() time.Time { return maintenance.Now(ctx).Add(-s.ClockAhead) })
+	var decisions []backup.Decision
+	if w.cfg.Schedule.Now().Paused == nil { // an operator may be retrieving an old backup
+		decisions, err = r.PruneBranch(byMajority, branch, backup.Retention{
+			Count: int(s.KeepCount), Interval: s.KeepInterval, Age: s.KeepAge, Bytes: s.KeepBytes, Periodic: true,
+		})
+	}
+	for _, d := range decisions {
+		if d.Remove {
+			removed++
+			w.cfg.Logger.Info("removed a backup", zap.String("id", d.Backup.ID), zap.String("reason", d.Reason))
+		}
+	}
+	if w.cfg.Observer.Removed != nil && removed > 0 {
+		w.cfg.Observer.Removed(removed)
+	}
+	if err != nil && !errors.As(err, new(*backup.RemainsError)) {
+		return removed, totals, err
+	}
+	inventory, listErr := r.List(ctx)
+	if listErr != nil {
+		return removed, totals, listErr
+	}
+	totals = inventory.OfBranch(branch).Totals(0)
+	if w.cfg.Observer.Held != nil {
+		w.cfg.Observer.Held(totals)
+	}
+	return removed, totals, err
+}
+
+// CheckDestination returns an error if a location is invalid or depends on the member: the path of a directory must be absolute. openStore
+// opens the store at a location, like Config.Open.
+func CheckDestination(location string, openStore func(string) (backup.Store, error)) error {
+	_, err := open(location, openStore)
+	return err
+}
+
+// Repository returns the repository at a location, or an error if the location is invalid.
+func Repository(location string, openStore func(string) (backup.Store, error)) (*backup.Repository, error) {
+	store, err := open(location, openStore)
+	if err != nil {
+		return nil, err
+	}
+	return backup.NewRepository(store), nil
+}
+
+func open(location string, openStore func(string) (backup.Store, error)) (backup.Store, error) {
+	if !strings.Contains(location, "://") && !filepath.IsAbs(location) {
+		return nil, fmt.Errorf("%w %q: give the absolute path of a directory, or s3://bucket/prefix", backup.ErrLocation, location)
+	}
+	if openStore == nil {
+		openStore = backup.OpenStore
+	}
+	return openStore(location)
+}

@@ -1,0 +1,128 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/mvcc"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/quota/room"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+)
+
+// defragmenter defragments this member's database.
+type defragmenter struct {
+	id      uint64
+	dir     string // the directory of the database
+	limit   quota.Limit
+	backend *backend.Backend
+	store   *mvcc.Store
+	jobs    *Jobs
+	copied  func(done, total int64) // see Observer.Copied
+	metrics *metrics.Metrics
+	logger  *zap.Logger
+
+	running atomic.Int32 // number of defragmentations in progress
+}
+
+// isRunning reports whether a defragmentation is in progress, as a maintenance task or by a direct call.
+func (d *defragmenter) isRunning() bool { return d.running.Load() > 0 }
+
+// run defragments the database at once, without regard to the schedule.
+func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+	d.running.Add(1)
+	defer d.running.Add(-1)
+	before, parts := d.backend.Sizes(), d.store.Parts()
+	compacted := strconv.FormatInt(d.store.CompactRevision(), 10)
+	if d.store.Compacting() {
+		compacted = "in progress"
+	}
+	log := d.logger.With(zap.String("local-member-id", identity.Hex(d.id)), zap.String("path", d.backend.Path()))
+	log.Info("defragmenting", before.Fields()...)
+	d.metrics.DefragStarted()
+	job := d.jobs.Start(JobDefrag, "copy", d.logger)
+	defer job.End()
+	progress := func(phase string, done, total int64) {
+		d.metrics.DefragProgress(phase, done, total)
+		job.Report(phase, done, total)
+		report(phase, done, total)
+		if d.copied != nil && phase == "copy" {
+			d.copied(done, total)
+		}
+	}
+	options := backend.DefragOptions{Progress: progress, MayGrowTo: room.MayGrowTo(d.limit.Bytes())}
+	shrinks := d.store.Compacting()
+	result, err := d.backend.Defrag(ctx, options)
+	if shrinks && errors.Is(err, backend.ErrNoDiskSpace) { // the copy may fit without the compacted revisions
+		report("waiting for the compaction", 0, 0)
+		for d.store.Compacting() && ctx.Err() == nil {
+			_ = routine.Sleep(ctx, 10*time.Millisecond) // the loop checks ctx
+		}
+		result, err = d.backend.Defrag(ctx, options)
+	}
+	d.metrics.DefragDone(metrics.Defrag{
+		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter,
+		Took: result.Duration, LongestPause: result.LongestPause, Err: err,
+	})
+	if err != nil {
+		d.logger.Warn("defragmentation failed", zap.Error(err))
+		return nil, err
+	}
+	after := d.backend.Sizes()
+	log.With(after.Fields()...).Info("finished defragmenting directory", zap.String("dir", d.dir),
+		zap.Int64("current-db-size-bytes-diff", after.File-before.File),
+		zap.Int64("current-db-size-in-use-bytes-diff", after.Live()-before.Live()),
+		zap.Int64("size-bytes-before", result.SizeBefore), zap.Int64("size-bytes-after", result.SizeAfter),
+		zap.Duration("longest-pause", result.LongestPause), zap.Duration("took", result.Duration))
+	outcome := &schedulepb.Outcome{
+		Result:     schedulepb.Outcome_DONE, // without a task, no agent sets it
+		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter, Bytes: result.BytesCopied,
+		LongestPause: int64(result.LongestPause), Duration: int64(result.Duration),
+		Details: []*schedulepb.Parameter{
+			{Name: room.DetailCompacted, Value: compacted},
+			{Name: room.DetailInUse, Value: strconv.FormatInt(max(before.Live(), after.Live()), 10)},
+			{Name: room.DetailStored, Value: strconv.FormatInt(parts.Data+parts.History, 10)},
+		},
+	}
+	if result.DiscardedBytes > 0 {
+		outcome.Message = fmt.Sprintf("the old file stays, because its copy would take %s more of the quota",
+			maintenance.SizeText(result.DiscardedBytes-result.SizeAfter))
+	}
+	job.Report("hash", 0, 0)
+	report("hash", 0, 0)
+	// The hash must follow the swap, because it also checks the revisions in the new file against their checksums.
+	h, err := d.store.ReadHashKV(ctx, 0)
+	if err != nil {
+		d.logger.Warn("failed to hash the defragmented database", zap.Error(err))
+		return outcome, nil
+	}
+	outcome.Hash = h.Hash
+	outcome.Details = append(outcome.Details,
+		&schedulepb.Parameter{Name: hashRevision, Value: strconv.FormatInt(h.HashRevision, 10)})
+	return outcome, nil
+}
+
+// hashRevision is the name of the outcome detail that contains the revision of the hash.
+const hashRevision = "hash-revision"
+
+// defragmentResponse converts the outcome of a defragmentation to an API response.
+func defragmentResponse(o *schedulepb.Outcome) *pb.DefragmentResponse {
+	revision, _ := strconv.ParseInt(maintenance.Parameter(o.Details, hashRevision), 10, 64) // 0 if there is no hash
+	return &pb.DefragmentResponse{
+		SizeBefore: o.SizeBefore, SizeAfter: o.SizeAfter, BytesCopied: o.Bytes,
+		LongestPauseNanos: o.LongestPause, DurationNanos: o.Duration, HashKv: o.Hash, HashRevision: revision,
+	}
+}

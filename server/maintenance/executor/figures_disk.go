@@ -1,0 +1,53 @@
+package executor
+
+import (
+	"math"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+)
+
+// dataDisk is the disk with the database.
+type dataDisk struct {
+	disk boot.Disk
+	dir  string
+}
+
+// freeBytes returns the free space, or -1 if it is unknown. A file system without figures reports an amount that no
+// disk has.
+func (d dataDisk) freeBytes() (int64, error) {
+	free, err := d.disk.Free(d.dir)
+	if err != nil || free >= math.MaxInt64/2 {
+		return -1, err
+	}
+	return free, err
+}
+
+// fullDisk returns the disk with too little free space for writes, or nil if there is none.
+func fullDisk(space *quota.DiskSpace) *schedulepb.FullDisk {
+	if space.Full() != nil {
+		space.Measure() // a compaction may just have ended
+	}
+	d := space.Full()
+	if d == nil {
+		return nil
+	}
+	return &schedulepb.FullDisk{Path: d.Dir, Free: d.FreeBytes, Needed: d.NeededBytes}
+}
+
+// fullDisk returns the disk that keeps this member from storing writes, or nil. A member that has no room for the state
+// of the leader cannot catch up, so it counts as full, and the others continue without it.
+func (m *memberFigures) fullDisk(applied uint64, free int64) *schedulepb.FullDisk {
+	if needed := m.peers.RoomForState(applied); free >= 0 && free < needed {
+		return &schedulepb.FullDisk{Path: m.disk.dir, Free: free, Needed: needed, ForState: true}
+	}
+	return fullDisk(m.space)
+}
+
+// DiskFull reports whether a disk keeps this member from storing writes. It uses the last measurement, so that it also
+// answers while a disk hangs.
+func (m *Executor) DiskFull() bool {
+	of := m.member
+	return of.Space.Full() != nil || of.Space.LeastFreeBytes() < of.Transport.RoomForState(of.Node.AppliedIndex())
+}

@@ -1,0 +1,30 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+// catchUpTime is the time that the other members get to apply an entry after this member.
+const catchUpTime = 500 * time.Millisecond
+
+func (h histories) CompactRevision() int64 { return h.store.CompactRevision() }
+
+// CaughtUp returns the members that have applied all entries that were committed before the call.
+func (h histories) CaughtUp(ctx context.Context) (ids []uint64) {
+	if h.node.LinearizableRead(ctx) != nil {
+		return nil
+	}
+	applied := h.node.AppliedIndex()
+	if routine.Sleep(ctx, catchUpTime) != nil {
+		return nil
+	}
+	for _, f := range h.figures(ctx) {
+		if f.Applied >= applied && f.Damage == "" {
+			ids = append(ids, f.Member)
+		}
+	}
+	return ids
+}

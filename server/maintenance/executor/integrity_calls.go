@@ -1,0 +1,110 @@
+package executor
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
+	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/digest"
+)
+
+// These are integrity.ErrHealing and integrity.ErrDamaged in a call between members.
+var (
+	errHealing = status.Error(codes.DataLoss, integrity.ErrHealing.Error())
+	errDamaged = status.Error(codes.DataLoss, integrity.ErrDamaged.Error())
+)
+
+// excuse returns an error if this member takes no part in comparisons, because it knows of its damage. It keeps the
+// damage from clients, so the CORRUPT alarm would only stop the sound members.
+func (h histories) excuse() error {
+	switch {
+	case h.healer.Heals():
+		return errHealing
+	case h.healer.Status() != "":
+		return errDamaged
+	}
+	return nil
+}
+
+// digestTimeout limits the wait for the digest of another member.
+const digestTimeout = time.Minute
+
+// IntegrityService returns the calls with which the leader compares this member with the others.
+func (m *Executor) IntegrityService() peerpb.IntegrityServer {
+	return integrityService{h: m.histories}
+}
+
+type integrityService struct {
+	peerpb.UnimplementedIntegrityServer
+	h histories
+}
+
+func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (*peerpb.DigestResponse, error) {
+	if err := s.h.node.LinearizableRead(ctx); err != nil {
+		return nil, contract.Status(err)
+	}
+	parts, err := s.h.digests.Of(ctx, r.Task)
+	if excuse := s.h.excuse(); excuse != nil {
+		return nil, excuse
+	}
+	return &peerpb.DigestResponse{Parts: parts}, contract.Status(err)
+}
+
+func (s integrityService) Contradict(
+	_ context.Context, r *peerpb.ContradictRequest,
+) (*peerpb.ContradictResponse, error) {
+	if !s.h.healer.Contradict(r.Reason) {
+		return nil, status.Error(codes.FailedPrecondition, "this member does not rebuild itself")
+	}
+	return &peerpb.ContradictResponse{}, nil
+}
+
+// digestOf returns the digest of a member for a task. Both results are nil if the member runs etcd or an earlier
+// release.
+func (h histories) digestOf(ctx context.Context, id, task uint64) (digest.Digest, error) {
+	ctx, cancel := context.WithTimeout(ctx, digestTimeout)
+	defer cancel()
+	request := &peerpb.DigestRequest{Task: task}
+	if id == h.id {
+		resp, err := integrityService{h: h}.Digest(ctx, request)
+		return resp.GetParts(), err
+	}
+	conn, err := h.peers.Conn(id)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := peerpb.NewIntegrityClient(conn).Digest(ctx, request)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, nil
+	}
+	return resp.GetParts(), err
+}
+
+// Heal informs a member that it differs from the majority, and reports whether it rebuilds itself. Beside members of
+// etcd or of earlier releases, it does nothing: they pass on their damage unchecked, so their majority proves less.
+func (h histories) Heal(ctx context.Context, differing integrity.Member) bool {
+	const reason = "its data differs from that of the majority"
+	all := h.figures(ctx)
+	isEarlier := func(f *schedulepb.Figures) bool { return f.File > 0 && !f.ChecksItself }
+	if slices.ContainsFunc(all, isEarlier) || !integrity.ChooseWitnesses(all, differing.ID).Convincing {
+		return false
+	}
+	if differing.ID == h.id {
+		return h.healer.Contradict(reason)
+	}
+	conn, err := h.peers.Conn(differing.ID)
+	if err != nil || h.cluster.PlainLog() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
+	defer cancel()
+	_, err = peerpb.NewIntegrityClient(conn).Contradict(ctx, &peerpb.ContradictRequest{Reason: reason})
+	return err == nil
+}

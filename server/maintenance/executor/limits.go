@@ -1,0 +1,258 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/quota/writers"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/inspect"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/proposal"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
+)
+
+// limiter implements upkeep.LimitCalls, and counts the stored keys for package limits.
+type limiter struct {
+	id       uint64
+	clock    func() time.Time
+	state    *replica.State
+	schedule replicatedSchedule
+	node     raft
+	peers    network
+}
+
+// SetLimit changes or removes one limit.
+func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*upkeeppb.SetLimitResponse, error) {
+	change := r.Limit
+	if err := checkLimit(change); err != nil {
+		return nil, err
+	}
+	if l.state.Cluster.PlainLog() {
+		return nil, proposal.NewPlainLogError(l.state.Cluster)
+	}
+	if err := l.checkMembers(ctx); err != nil {
+		return nil, err
+	}
+	value, err := l.schedule.Propose(ctx, &schedulepb.Command{
+		Time: l.clock().UnixNano(), Action: &schedulepb.Command_SetLimit{SetLimit: change},
+	})
+	if err != nil {
+		return nil, err
+	}
+	limit, ok := value.(*schedulepb.Limit)
+	if !ok {
+		return nil, fmt.Errorf("maintainer: apply returned a %T, want a limit", value)
+	}
+	return &upkeeppb.SetLimitResponse{Limit: limit}, nil
+}
+
+// checkMembers returns an error if a member may run a release that does not support limits. Such a member would not apply the command, and
+// would lack the limit even after an upgrade.
+//
+// The first limit requires an answer from every member. Once a limit exists, all members are known to support limits, so operators can set
+// another limit even if a member is down.
+func (l limiter) checkMembers(ctx context.Context) error {
+	for _, m := range l.ask(ctx, &schedulepb.FiguresRequest{Limits: true}) {
+		switch {
+		case m.Unhealthy == "" && !m.KnowsLimits:
+			return status.Errorf(codes.FailedPrecondition, "member %s runs an earlier release without support for limits: upgrade it first", m.Name)
+		case m.Unhealthy != "" && !l.state.Limits.Active():
+			return status.Errorf(codes.FailedPrecondition, "member %s %s: before the first limit is set, every member must confirm that it "+
+				"supports limits; start this member, or remove it", m.Name, m.Unhealthy)
+		}
+	}
+	return nil
+}
+
+// checkLimit returns an error if the change is invalid.
+func checkLimit(change *schedulepb.SetLimit) error {
+	if change == nil {
+		return status.Error(codes.InvalidArgument, "the request contains no limit")
+	}
+	for _, bound := range []*int64{change.Bytes, change.Keys, change.Writes, change.Reads} {
+		if bound != nil && *bound < 0 {
+			return status.Error(codes.InvalidArgument, "a limit must not be negative; 0 removes it")
+		}
+	}
+	if change.User != "" && (change.GetBytes() > 0 || change.GetKeys() > 0) {
+		return status.Error(codes.InvalidArgument, "a user cannot have a limit of bytes or keys, because keys do not record who wrote them: "+
+			"limit the prefix that the user writes to, or the rate of the user")
+	}
+	return nil
+}
+
+// Limits returns all limits, and how much of each is used. The stored bytes and keys are the same on all members. The counts of delayed and
+// refused requests are summed over the members.
+func (l limiter) Limits(ctx context.Context) (*upkeeppb.LimitsResponse, error) {
+	// Without this read, the response might lack a limit that was just set through another member.
+	if err := l.node.LinearizableRead(ctx); err != nil {
+		return nil, err
+	}
+	resp := &upkeeppb.LimitsResponse{Limits: l.state.Limits.Uses()}
+	if len(resp.Limits) == 0 {
+		return resp, nil
+	}
+	if l.state.Cluster.PlainLog() {
+		resp.Suspended = "The limits are currently not enforced: " + proposal.NewPlainLogError(l.state.Cluster).Error()
+	}
+	for _, use := range resp.Limits {
+		use.Label = inspect.Label(string(use.Limit.Prefix))
+	}
+	for _, m := range l.ask(ctx, &schedulepb.FiguresRequest{Limits: true}) {
+		switch {
+		case m.Member == l.id:
+		case m.Unhealthy != "":
+			resp.Missing = append(resp.Missing, &upkeeppb.MemberNotReady{Member: m.Member, Name: m.Name, Reason: m.Unhealthy})
+		default:
+			addUses(resp.Limits, m.Limits)
+		}
+	}
+	return resp, nil
+}
+
+// addUses adds up the delayed and refused requests of several members: it adds the counts in other to those in sum.
+func addUses(sum, other []*schedulepb.LimitUse) {
+	for _, use := range sum {
+		at := slices.IndexFunc(other, func(o *schedulepb.LimitUse) bool {
+			return o.Limit.GetUser() == use.Limit.User && string(o.Limit.GetPrefix()) == string(use.Limit.Prefix)
+		})
+		if at < 0 {
+			continue
+		}
+		o := other[at]
+		use.Counting = use.Counting || o.Counting
+		use.Waiting += o.Waiting
+		use.Waited += o.Waited
+		use.Refused += o.Refused
+		use.LastWaited = later(use.LastWaited, o.LastWaited)
+		use.LastRefused = later(use.LastRefused, o.LastRefused)
+	}
+}
+
+func later(a, b *schedulepb.LimitedRequest) *schedulepb.LimitedRequest {
+	if b.GetTime() > a.GetTime() {
+		return b
+	}
+	return a
+}
+
+// Writers returns the clients that have written to any member in the last hour, and the names of the members that did not answer.
+func (m *Executor) Writers(ctx context.Context) (writing []*schedulepb.Writer, missing []string) {
+	for _, f := range m.limiter.ask(ctx, &schedulepb.FiguresRequest{Writers: true}) {
+		if f.Member == m.member.ID {
+			f.Writers = m.member.Writers.Rows()
+		} else if f.Unhealthy != "" {
+			missing = append(missing, f.Name)
+		}
+		for _, w := range f.Writers {
+			w.Member = f.Name
+		}
+		writing = append(writing, f.Writers...)
+	}
+	writers.Sort(writing)
+	return writing, missing
+}
+
+// ask requests the figures of the other members that run Upkeep. The result also contains this member, but without figures. If a member
+// does not answer, Unhealthy contains the reason.
+func (l limiter) ask(ctx context.Context, r *schedulepb.FiguresRequest) []*schedulepb.Figures {
+	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var out []*schedulepb.Figures
+	var asking sync.WaitGroup
+	for _, m := range l.state.Cluster.Members() {
+		if _, etcd := l.peers.EtcdVersion(m.ID); etcd {
+			continue
+		}
+		asking.Go(func() {
+			f := l.askMember(ctx, m, r)
+			f.Member, f.Name = m.ID, cmp.Or(m.Name, identity.Hex(m.ID))
+			mu.Lock()
+			defer mu.Unlock()
+			out = append(out, f)
+		})
+	}
+	asking.Wait()
+	slices.SortFunc(out, func(a, b *schedulepb.Figures) int { return cmp.Compare(a.Member, b.Member) })
+	return out
+}
+
+func (l limiter) askMember(ctx context.Context, m membership.Member, r *schedulepb.FiguresRequest) *schedulepb.Figures {
+	if m.ID == l.id {
+		return &schedulepb.Figures{KnowsLimits: true}
+	}
+	conn, err := l.peers.Conn(m.ID)
+	if err != nil {
+		return &schedulepb.Figures{Unhealthy: "is not connected"}
+	}
+	f, err := peerpb.NewPeerClient(conn).Figures(ctx, r)
+	if err != nil {
+		return &schedulepb.Figures{Unhealthy: contract.NoAnswer}
+	}
+	f.Unhealthy = "" // Unhealthy describes the fitness for maintenance, which does not matter here
+	return f
+}
+
+// pageKeys is the number of keys that are read at a time for counting. It limits the memory for their values.
+const pageKeys = 100
+
+// count counts the existing keys to which a new limit applies. It reads them at full speed, like a client that lists them. If it made way
+// for requests, like other background work, it might never finish on a busy member, where limits matter most.
+func (l limiter) count(ctx context.Context) {
+	l.state.Limits.Count(ctx, func(ctx context.Context, from, end []byte) ([]*mvccpb.KeyValue, error) {
+		found, err := l.state.Store.Range(ctx, from, end, mvcc.RangeOptions{Limit: pageKeys, NoCount: true})
+		if err != nil {
+			return nil, err
+		}
+		return found.KVs, nil
+	})
+}
+
+// LimitLevels returns all limits for the metrics, and how much of each is used on this member.
+func (m *Executor) LimitLevels() []metrics.Limit {
+	secret := m.member.State.Auth.Enabled() || m.member.Config.UsersFile != ""
+	var out []metrics.Limit
+	for i, use := range m.member.State.Limits.Uses() {
+		out = append(out, metrics.Limit{
+			Prefix: limitLabel(string(use.Limit.Prefix), i, secret), User: limitLabel(use.Limit.User, i, secret),
+			Bytes: use.Bytes, MaxBytes: use.Limit.Bytes, Keys: use.Keys, MaxKeys: use.Limit.Keys,
+			Waiting: use.Waiting, Waited: use.Waited, Refused: use.Refused,
+		})
+	}
+	return out
+}
+
+// limitLabel returns the label for the prefix or the user of the limit at an index. Different names get different
+// labels.
+//
+// The metrics need no password. So if names are secret, the label is the limit's number in the list that root can
+// read. A hash would stay the same when the list changes, but would confirm a guessed name.
+func limitLabel(name string, index int, secret bool) string {
+	switch {
+	case name == "":
+		return ""
+	case secret:
+		return "#" + strconv.Itoa(index+1)
+	case !utf8.ValidString(name) || name[0] == '"':
+		return strconv.Quote(name)
+	}
+	return name
+}

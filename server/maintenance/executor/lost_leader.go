@@ -1,0 +1,36 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+// electionsToWait is the number of election timeouts without a leader after which the probable cause is logged. A normal election takes one
+// or two.
+const electionsToWait = 5
+
+// logLostLeader logs the probable cause when there has been no leader for some time, once for each such period.
+func (m *Executor) logLostLeader(ctx context.Context) {
+	service := m.Service()
+	for ctx.Err() == nil {
+		changed := m.member.Node.LeaderChanged()
+		if m.member.Node.Lead() == 0 {
+			wait := electionsToWait * m.member.Config.ElectionTimeout
+			select {
+			case <-ctx.Done():
+				return
+			case <-changed:
+				continue
+			case <-time.After(wait):
+			}
+			if r, err := service.Status(ctx); err == nil && r.Leader == 0 && len(r.Problems) > 0 {
+				m.member.Logger.Warn("there is no leader", zap.Duration("for", wait), zap.String("problem", r.Problems[0]))
+			}
+		}
+		_ = routine.Await(ctx, changed) // the loop checks ctx
+	}
+}

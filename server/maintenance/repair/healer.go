@@ -1,0 +1,201 @@
+// Package repair decides what a running member does while its database is damaged. The backend knows whether it is:
+// any read may find damage, and so may a comparison of the members.
+//
+//	another member may serve       withdraw: refuse clients, and hand over leadership, but keep voting
+//	there is no other member       start again, if the log is complete and can rebuild the database
+//	otherwise                      serve what is intact; requests that meet the damage fail
+//
+// If the flags allow it, the member also rebuilds its database from a sound one, as a maintenance task. It never raises
+// CORRUPT, because damage that is known reaches no client, and the alarm would stop the other members.
+//
+// A member that a majority has outvoted, and that does not rebuild itself, gets the CORRUPT alarm instead. It withdraws
+// for as long as this alarm lasts. Its database does not count as damaged, because the majority may be wrong: the
+// member can still start, be compared, and be the source of a rebuild. An alarm that a client raises has no such effect
+// on a member whose data is confirmed.
+//
+// A member that cannot apply an entry or commit has to stop instead; see lifetime.Watchdog.
+//
+// A member that has withdrawn fails /health and /readyz, sends no snapshots, takes no backups, and takes no part in
+// comparisons. It still answers calls for its status and for maintenance. If it serves what is intact instead, a write
+// takes effect even if its response meets the damage, and for watchers a damaged revision counts as compacted.
+//
+// Damage outlasts restarts and offline defragmentations. The member checks its file again every minute, or less often
+// if that would take more than a tenth of its time, and serves again if the cause is gone. Package
+// backend/internal/trust says which findings can end in this way, and what is checked when.
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
+)
+
+const (
+	// lookInterval is how often a damaged member asks the others how they are.
+	lookInterval = 2 * time.Second
+	// longestPause limits the growing pauses between rebuilds that fail.
+	longestPause = 10 * time.Minute
+)
+
+// Cluster is the part of the member that a Healer needs, besides its state.
+type Cluster interface {
+	Figures(ctx context.Context) []*schedulepb.Figures
+	// Note adds an event about this member to the history of maintenance.
+	Note(ctx context.Context, text string) error
+	// Rebuild rebuilds this member as a maintenance task. The outcome is nil if no task was executed.
+	Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome, error)
+	// LowerCorrupt lowers this member's CORRUPT alarm.
+	LowerCorrupt(ctx context.Context) error
+	// CheckInterval returns the time between two checks of the whole database, or 0 for none.
+	CheckInterval() time.Duration
+}
+
+// HealerConfig contains the settings and the parts of a Healer.
+type HealerConfig struct {
+	ID     uint64
+	State  *replica.State
+	Node   *raftnode.Node
+	Logger *zap.Logger
+	// MayRebuild is set by --rebuild-from-peers and --join.
+	MayRebuild bool
+	// Repaired is the damage that this start has already repaired, or nil.
+	Repaired error
+	// StartAgain stops the member and returns true if the next start can rebuild the database from the log.
+	StartAgain func(damage error) bool
+}
+
+// Healer keeps the damage of a member from its clients, and repairs it. A nil Healer does nothing.
+type Healer struct {
+	cfg     HealerConfig
+	cluster Cluster // set by Run
+
+	serving      routine.Period
+	lastResort   atomic.Bool  // all other members are damaged, too
+	needed       atomic.Bool  // no sound member can take over the clients
+	contradicted atomic.Bool  // the checksums confirm the wrong data, so no part of it counts as intact
+	doubted      atomic.Bool  // the member has started with unconfirmed data, or was outvoted
+	foundAt      atomic.Int64 // see FoundAt
+}
+
+// NewHealer returns a Healer. The caller must call Run.
+func NewHealer(cfg HealerConfig) *Healer {
+	h := &Healer{cfg: cfg}
+	h.doubted.Store(cfg.State.Store.Unconfirmed())
+	h.serving.Begin()
+	return h
+}
+
+func (h *Healer) damage() error { return h.cfg.State.Backend.Damage() }
+
+// Serving returns a context that ends when the member withdraws from its clients.
+func (h *Healer) Serving() context.Context { return h.serving.Context() }
+
+// Refusal returns an error if the member must not serve clients. It does so from the moment at which damage is found.
+func (h *Healer) Refusal() error {
+	if h == nil {
+		return nil
+	}
+	damaged := h.damage() != nil
+	if (damaged && h.withdraws()) || (!damaged && h.Serving().Err() != nil) || h.isOutvoted() {
+		return contract.ErrDamaged
+	}
+	return nil
+}
+
+// withdraws reports whether the member refuses clients while it is damaged.
+func (h *Healer) withdraws() bool {
+	return h.contradicted.Load() || (h.hasSubstitute() && !h.needed.Load()) || h.isOutvoted()
+}
+
+// isOutvoted reports whether the CORRUPT alarm names this member, and nothing confirms its data.
+func (h *Healer) isOutvoted() bool {
+	return h.WantsComparison() && h.hasAlarm() && len(h.cfg.State.Cluster.Members()) > 1
+}
+
+func (h *Healer) hasAlarm() bool {
+	return h.cfg.State.Alarms.Raised(quota.Alarm{Member: h.cfg.ID, Type: pb.AlarmType_CORRUPT})
+}
+
+// hasSubstitute reports whether another member may be sound.
+func (h *Healer) hasSubstitute() bool {
+	return h.contradicted.Load() || !h.lastResort.Load() && len(h.cfg.State.Cluster.Members()) > 1
+}
+
+// mayRebuild reports whether this member would rebuild itself. That needs a task, which a plain log cannot contain.
+func (h *Healer) mayRebuild() bool {
+	return h != nil && h.cfg.MayRebuild && !h.cfg.State.Cluster.PlainLog()
+}
+
+// Heals reports whether the member is damaged, and is going to rebuild itself.
+func (h *Healer) Heals() bool { return h.mayRebuild() && h.damage() != nil && h.hasSubstitute() }
+
+// Contradict is called if a majority has other data than this member. It reports whether the member rebuilds itself.
+// Otherwise, the caller must raise CORRUPT for it.
+func (h *Healer) Contradict(reason string) bool {
+	if h == nil {
+		return false
+	}
+	if !h.mayRebuild() {
+		h.cfg.State.Backend.SetTrusted(true) // the seal preserves this
+		h.doubted.Store(true)
+		routine.Signal(h.cfg.State.Changed.Corrupt) // the alarm may be raised already
+		return false
+	}
+	h.contradicted.Store(true)
+	h.cfg.State.Backend.Condemn(errors.New(reason))
+	return true
+}
+
+// Status describes the damage and what happens next, or returns "" if there is none.
+func (h *Healer) Status() string {
+	if h == nil {
+		return ""
+	}
+	switch damage := h.damage(); {
+	case damage == nil:
+		return ""
+	case h.Heals() && !h.withdraws():
+		return fmt.Sprintf("%v; it serves what is intact until it has rebuilt itself from another member", damage)
+	case h.Heals():
+		return fmt.Sprintf("%v; it serves no clients until it has rebuilt itself from another member", damage)
+	case h.hasSubstitute() && h.cfg.State.Cluster.PlainLog():
+		return fmt.Sprintf("%v; replace it with a new member", damage)
+	case h.hasSubstitute():
+		own, _ := h.cfg.State.Cluster.Member(h.cfg.ID)
+		return fmt.Sprintf("%v; repair it with %s",
+			damage, cmdline.Ctl("maintenance rebuild", cmdline.Member(own.Name, h.cfg.ID), "--disarm"))
+	case h.cfg.State.Backend.Condemned():
+		return fmt.Sprintf("%v; no sound member exists, and this one will not start again: "+
+			"restore a backup into a new directory with `upkeepctl snapshot restore`", damage)
+	default:
+		return fmt.Sprintf("%v; no sound member exists, so requests that meet the damage fail: "+
+			"restore a backup with %s", damage, cmdline.Ctl("restore --online"))
+	}
+}
+
+// FoundAt returns the Unix time at which this run has last found damage, or 0.
+func (h *Healer) FoundAt() int64 {
+	if h == nil {
+		return 0
+	}
+	return h.foundAt.Load()
+}
+
+// WantsComparison reports whether only a comparison can show that the member's data is sound. The comparison is a
+// task, which a plain log cannot contain.
+func (h *Healer) WantsComparison() bool {
+	return h != nil && h.doubted.Load() && h.cfg.State.Store.Unconfirmed() && !h.cfg.State.Cluster.PlainLog()
+}

@@ -1,0 +1,255 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
+	"github.com/upkeep-kv/upkeep/server/cluster/peers"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
+)
+
+// Options contains the options of a rebuild.
+type Options struct {
+	// From is the member whose database is copied. 0 selects a member of the majority.
+	From uint64
+	// Disarm lowers this member's CORRUPT alarm after the rebuild, if its history then equals that of the majority. If all members are
+	// equal, Disarm also lowers the CORRUPT alarms of members that are not in the cluster.
+	Disarm bool
+	// Report is called with the progress. It may be nil.
+	Report pace.ProgressFunc
+}
+
+// Result describes a completed rebuild.
+type Result struct {
+	From      uint64
+	Index     uint64 // log index up to which the copied database was applied
+	SizeBytes int64
+	Duration  time.Duration
+	// Pause is the time for which the swap blocked requests to this member.
+	Pause time.Duration
+	// Hash is the HashKV up to Revision, computed after the rebuild.
+	Hash     uint32
+	Revision int64
+	Disarmed bool
+	// Kept is the new name of the old database, if it was known to be damaged.
+	Kept string
+}
+
+// These are errors of Rebuild.
+var (
+	ErrAlone  = boot.ErrAlone
+	ErrTie    = errors.New("no history has a majority, so it is unknown which member is right: name the member whose database to copy")
+	ErrSource = errors.New("the database can only be copied from another member of the cluster")
+)
+
+// RebuilderConfig contains the components of the member that a Rebuilder uses.
+type RebuilderConfig struct {
+	MemberID  uint64
+	Cluster   *membership.Cluster
+	Alarms    *quota.Alarms
+	Node      *raftnode.Node
+	Transport *transport.Transport
+	Images    *peers.Images
+	Histories integrity.Cluster
+	Logger    *zap.Logger
+	// Pause is how long the last replacement of the database has blocked requests, in nanoseconds.
+	Pause *atomic.Int64
+	// StrayCorrupt returns the CORRUPT alarms of members that are not in the cluster.
+	StrayCorrupt func() []quota.Alarm
+	// Lower lowers alarms through the log.
+	Lower func(ctx context.Context, alarms []quota.Alarm) error
+	// Figures, if not nil, returns the figures of all members.
+	Figures func(ctx context.Context) []*schedulepb.Figures
+	// KeepDamaged, if not nil, gives the database a second name if it is known to be damaged, and returns this name.
+	KeepDamaged func() (string, error)
+}
+
+// Rebuilder replaces the database of a running member.
+type Rebuilder struct{ RebuilderConfig }
+
+// NewRebuilder returns a Rebuilder for a member whose node is running.
+func NewRebuilder(c RebuilderConfig) *Rebuilder { return &Rebuilder{c} }
+
+// Rebuild replaces this member's database, which may be damaged, with a copy from another member, and blocks until that is complete. The
+// member continues to serve requests, but they block during the swap. If the member is the leader, it first transfers leadership.
+func (r *Rebuilder) Rebuild(ctx context.Context, o Options) (Result, error) {
+	if o.Report == nil {
+		o.Report = func(string, int64, int64) {}
+	}
+	start := time.Now()
+	result, err := r.rebuild(ctx, o)
+	result.Duration = time.Since(start)
+	if err != nil {
+		r.Logger.Warn("rebuilding this member's database failed", zap.Error(err))
+		return result, err
+	}
+	r.Logger.Info("rebuilt this member's database", zap.String("from", identity.Hex(result.From)), zap.Uint64("index", result.Index),
+		zap.Int64("size-bytes", result.SizeBytes), zap.Duration("took", result.Duration), zap.Duration("pause", result.Pause),
+		zap.Int64("revision", result.Revision), zap.Uint32("hash", result.Hash), zap.Bool("disarmed", result.Disarmed))
+	return result, nil
+}
+
+func (r *Rebuilder) rebuild(ctx context.Context, o Options) (result Result, err error) {
+	o.Report("compare", 0, 0)
+	if result.From, err = r.source(ctx, o.From); err != nil {
+		return result, err
+	}
+	if err := r.stepAside(ctx, result.From); err != nil {
+		return result, err
+	}
+	_, release, err := r.Node.HoldLog()
+	if err != nil {
+		return result, err
+	}
+	defer release()
+	got, err := r.Images.Fetch(ctx, r.Transport, result.From, func(done, total int64) { o.Report("fetch", done, total) })
+	if err != nil {
+		return result, err
+	}
+	defer os.Remove(got.File) // has no effect after a successful rebuild, which has renamed the file
+	result.Index, result.SizeBytes = got.Index, got.SizeBytes
+	o.Report("swap", 0, 0)
+	r.Pause.Store(0)
+	if result.Kept, err = r.swap(ctx, got); err != nil {
+		return result, err
+	}
+	result.Pause = time.Duration(r.Pause.Load())
+	o.Report("verify", 0, 0)
+	err = r.verify(ctx, o, &result)
+	return result, err
+}
+
+// swap replaces the database with an image, and returns Result.Kept.
+func (r *Rebuilder) swap(ctx context.Context, got peers.Image) (kept string, err error) {
+	if r.KeepDamaged != nil {
+		if kept, err = r.KeepDamaged(); err != nil {
+			r.Logger.Warn("could not keep the damaged database", zap.Error(err))
+		}
+	}
+	err = r.Node.Rebuild(ctx, got.File, got.Index, got.Term, got.ConfState)
+	if _, statErr := os.Stat(got.File); statErr == nil && kept != "" { // the old file is still the database
+		return "", errors.Join(err, os.Remove(kept))
+	}
+	return kept, err
+}
+
+// without is a cluster whose comparisons leave out some members.
+type without struct {
+	integrity.Cluster
+	omitted []uint64
+}
+
+func (w without) Members() []integrity.Member {
+	isOmitted := func(m integrity.Member) bool { return slices.Contains(w.omitted, m.ID) }
+	return slices.DeleteFunc(w.Cluster.Members(), isOmitted)
+}
+
+// figures returns the figures of all members, or without Config.Figures, their roles and alarms.
+func (r *Rebuilder) figures(ctx context.Context) (all []*schedulepb.Figures) {
+	if r.Figures != nil {
+		return r.Figures(ctx)
+	}
+	for _, m := range r.Cluster.Members() {
+		all = append(all, &schedulepb.Figures{
+			Member: m.ID, IsLearner: m.IsLearner, IsLeader: m.ID == r.Node.Lead(),
+			Corrupt: r.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT}),
+		})
+	}
+	return all
+}
+
+// source returns the member whose database is copied. If requested is 0, it selects the most credible member that has
+// the history of the majority.
+func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error) {
+	members := r.Cluster.Members()
+	if len(members) == 1 {
+		return 0, ErrAlone
+	}
+	if requested != 0 {
+		if _, ok := r.Cluster.Member(requested); !ok || requested == r.MemberID {
+			return 0, fmt.Errorf("%w: %s", ErrSource, identity.Hex(requested))
+		}
+		return requested, nil
+	}
+	panel := integrity.ChooseWitnesses(r.figures(ctx), r.MemberID)
+	v, err := integrity.Compare(ctx, without{r.Histories, panel.Excused})
+	if err != nil {
+		return 0, err
+	}
+	sources := panel.Agreeing(v)
+	if len(sources) == 0 {
+		return 0, fmt.Errorf("%w: %s", ErrTie, v.Detail())
+	}
+	// Without a majority, a wrong source and its copy would outvote a sound member that returns.
+	if slices.Contains(panel.Excused, r.MemberID) && !panel.Convincing {
+		return 0, fmt.Errorf("the data of %s is in doubt, too: wait until a sound member answers, "+
+			"or name the member whose database to copy", sources[0])
+	}
+	return sources[0].ID, nil
+}
+
+// stepAside transfers leadership to the source, so that the swap blocks only requests to this member. If the source is
+// a learner, this member may be the only voter, and keeps leading.
+func (r *Rebuilder) stepAside(ctx context.Context, to uint64) error {
+	if !r.Node.IsLeader() || r.Cluster.IsLearner(to) {
+		return nil
+	}
+	if err := r.Node.TransferLeadership(ctx, to); r.Node.IsLeader() { // the healer may have chosen another successor
+		return err
+	}
+	return nil
+}
+
+// verify returns an error unless this member's history now equals that of the source. With Options.Disarm, it then lowers this member's
+// CORRUPT alarm.
+func (r *Rebuilder) verify(ctx context.Context, o Options, result *Result) error {
+	v, err := integrity.Compare(ctx, r.Histories)
+	if err != nil {
+		return fmt.Errorf("the database was replaced, but cannot be compared with the other members: %w", err)
+	}
+	var own, source *integrity.Answer
+	for i, a := range v.Answers {
+		switch a.Member.ID {
+		case r.MemberID:
+			own = &v.Answers[i]
+		case result.From:
+			source = &v.Answers[i]
+		}
+	}
+	if own == nil || source == nil || own.Err != nil || source.Err != nil || own.Short || source.Short ||
+		own.CompactRevision != source.CompactRevision || !own.SameSum(*source) {
+		return fmt.Errorf("the database was replaced, but this member's history still differs: %s", v.Detail())
+	}
+	result.Hash, result.Revision = own.Sum, own.Revision
+	if !o.Disarm {
+		return nil
+	}
+	if v.Tie || slices.ContainsFunc(v.Differing, func(m integrity.Member) bool { return m.ID == r.MemberID }) {
+		return fmt.Errorf("the CORRUPT alarm stays raised, because this member now equals member %s, but not the majority: %s", identity.Hex(result.From), v.Detail())
+	}
+	alarm := quota.Alarm{Member: r.MemberID, Type: pb.AlarmType_CORRUPT}
+	settled := []quota.Alarm{alarm}
+	if v.Equal() && v.Complete() {
+		// All histories are equal, so also lower the alarms for IDs that are not in the cluster. One of them is 0, for which the alarm is
+		// raised if no majority of the members has equal histories.
+		settled = append(settled, r.StrayCorrupt()...)
+	}
+	result.Disarmed = len(settled) > 1 || r.Alarms.Raised(alarm)
+	return r.Lower(ctx, settled)
+}

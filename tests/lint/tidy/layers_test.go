@@ -1,0 +1,140 @@
+package tidy
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layer is a rule for imports. The packages of a layer may import each other, the layers that it stands on, and the
+// layers below those.
+type layer struct {
+	name string
+	on   []string
+	// folders are separated by spaces. As for the go command, "mvcc/..." includes the folders below mvcc.
+	folders string
+}
+
+// layers are the rules for the code of the product, from the bottom up. Tests may import anything.
+//
+// A package is in the layer with the longest folder that matches. If none matches, as in server/internal, the package
+// needs no entry: it must obey the rule of every layer that imports it.
+var layers = []layer{
+	{"helpers", nil, "proto/... internal/... internal/vfs raftnode/identity"},
+	{"log", []string{"helpers"}, "raftnode/..."},
+	{"database", []string{"helpers"}, "backend/... backend/ownrecords backend/dataversion"},
+	{"store", []string{"database"}, "mvcc/... quota/..."},
+	{"snapshots", []string{"store", "log"}, "snapshot/..."},
+
+	// The layers of the server.
+	{"base", []string{"helpers"}, "server/config server/config/tlsconfig internal/tcpport server/budget server/metrics " +
+		"internal/logtext server/tracing/... server/config/policy server/config/rule internal/weekly"},
+	{"state", []string{"base", "store", "log"},
+		"server/state/proposal server/state/apply server/state/replica server/state/auth server/state/membership server/state/schedule server/state/inspect"},
+	{"cluster", []string{"state", "snapshots"},
+		"server/cluster/boot server/cluster/discovery server/cluster/selfcheck server/cluster/reconfig server/cluster/peers server/cluster/integrity"},
+	{"maintenance", []string{"cluster"}, "server/maintenance server/maintenance/executor server/maintenance/admin server/maintenance/backups " +
+		"server/maintenance/restore server/maintenance/repair server/cluster/peers"},
+	{"api", []string{"maintenance"},
+		"server server/api/endpoints server/grpcconn server/api/rpc server/api/gateway server/api/httpapi server/api/console"},
+
+	{"harness", []string{"api"}, "harness/..."},
+	{"programs", []string{"harness"}, "cmd/... packaging/..."},
+	{"tests", []string{"programs"}, "tests/..."},
+}
+
+// layerOf returns the name of the layer of a package, or "" if it has none.
+func layerOf(dir string) string {
+	name := ""
+	longest := 0
+	for _, l := range layers {
+		for pattern := range strings.FieldsSeq(l.folders) {
+			folder, withChildren := strings.CutSuffix(pattern, "/...")
+			matches := dir == folder || withChildren && strings.HasPrefix(dir, folder+"/")
+			if matches && len(folder) > longest {
+				name = l.name
+				longest = len(folder)
+			}
+		}
+	}
+	return name
+}
+
+// mayImport reports whether the layer upper is the layer lower, or stands on it.
+func mayImport(upper, lower string) bool {
+	if upper == lower {
+		return true
+	}
+	i := slices.IndexFunc(layers, func(l layer) bool { return l.name == upper })
+	return slices.ContainsFunc(layers[i].on, func(next string) bool { return mayImport(next, lower) })
+}
+
+// importGraph contains the packages of this module that each package imports.
+type importGraph map[string][]string
+
+// violations returns the chains of imports that break a rule, such as "mvcc → raftnode".
+func (g importGraph) violations() (chains []string) {
+	for _, dir := range slices.Sorted(maps.Keys(g)) {
+		if own := layerOf(dir); own != "" {
+			chains = append(chains, g.forbidden(own, []string{dir}, map[string]bool{})...)
+		}
+	}
+	return chains
+}
+
+// forbidden extends a chain of imports through the packages without a layer, and returns the chains that end in a
+// layer that the layer own must not import.
+func (g importGraph) forbidden(own string, chain []string, seen map[string]bool) (chains []string) {
+	for _, imported := range g[chain[len(chain)-1]] {
+		if seen[imported] {
+			continue
+		}
+		seen[imported] = true
+		longer := append(slices.Clone(chain), imported)
+		if other := layerOf(imported); other == "" {
+			chains = append(chains, g.forbidden(own, longer, seen)...)
+		} else if !mayImport(own, other) {
+			chains = append(chains, strings.Join(longer, " → "))
+		}
+	}
+	return chains
+}
+
+func TestLayers(t *testing.T) {
+	graph := importGraph{}
+	for rel, file := range sources(t) {
+		for _, spec := range file.Imports {
+			imported, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module)
+			if ours && isProduct(rel) {
+				graph[path.Dir(rel)] = append(graph[path.Dir(rel)], imported)
+			}
+		}
+	}
+	for _, chain := range graph.violations() {
+		t.Errorf("%s: this import goes against the layers, which are at the top of this test's file", chain)
+	}
+}
+
+func TestImportsAgainstTheLayersAreFound(t *testing.T) {
+	graph := importGraph{
+		"backend":             {"internal/new", "harness/fleet"},
+		"harness/new":         {"server", "cmd/upkeep/local"},
+		"mvcc":                {"backend/new", "raftnode"},
+		"raftnode":            {"internal/vfs", "mvcc/index"},
+		"server":              {"server/internal/new"},
+		"server/state/apply":  {"server/internal/new"},
+		"server/internal/new": {"mvcc", "server/api/rpc"},
+	}
+	want := []string{
+		"backend → harness/fleet",
+		"harness/new → cmd/upkeep/local",
+		"mvcc → raftnode",
+		"raftnode → mvcc/index",
+		"server/state/apply → server/internal/new → server/api/rpc",
+	}
+	if got := graph.violations(); !slices.Equal(got, want) {
+		t.Errorf("found %q, want %q", got, want)
+	}
+}
