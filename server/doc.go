@@ -4,19 +4,11 @@
 //
 // A package may import its own layer and those below it. tests/lint/tidy enforces this.
 //
-//	api           faces clients, peers and monitoring
-//	              ports: listen, endpoints; gRPC: grpcserver, grpcconn, rpc, services, serving, nospace, like;
-//	              HTTP: gateway, httpapi, console; observers feeds the metrics
-//	maintenance   keeps the databases healthy
-//	              maintenance, maintainer, upkeep, forecast, advice, backups, restore, healing, rebuild, etcdmembers
-//	cluster       determines who the members are
-//	              a start: lifetime, boot, discovery, joining, lineage, statefulset, selfcheck;
-//	              between members: membership, peers, integrity, witness
-//	state         is what the log changes, as one member has applied it
-//	              proposal, apply, replica, auth, member, schedule, room, autocompact, usersfile, inspect, digest,
-//	              contract
-//	base          knows nothing about the data
-//	              config, policy, rule, window, tlsconfig, portuse, budget, metrics, logtext, tracing, otlp
+//	api/          faces clients, peers and monitoring
+//	maintenance/  keeps the databases healthy
+//	cluster/      determines who the members are
+//	state/        is what the log changes, as one member has applied it
+//	the rest      knows nothing about the data: config, budget, metrics, tracing
 //
 // # A start
 //
@@ -27,8 +19,8 @@
 //	replica      loads the replicated state from the database
 //	selfcheck    stops m1 if the other members report that its log used to be longer than it is now
 //	raftnode     applies the rest of the log to replica, and takes part in elections
-//	membership   publishes m1, changes the membership and transfers leadership
-//	maintainer   executes the maintenance tasks of m1
+//	reconfig     publishes m1, changes the membership and transfers leadership
+//	executor     executes the maintenance tasks of m1
 //	endpoints    serve the peers m2 and m3
 //
 // Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (loops.go).

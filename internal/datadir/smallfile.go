@@ -1,4 +1,4 @@
-// Package datadir protects the small files next to a member's database with a checksum.
+// Package datadir names the files of a data directory, and protects the small ones with a checksum.
 //
 // A file is a JSON object, or lines of text. It ends with the CRC-32C of all earlier bytes, at a place where Upkeep
 // 0.7.0 ignores it: in the last field of the object, or in a line of its own.

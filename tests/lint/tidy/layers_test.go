@@ -19,29 +19,23 @@ type layer struct {
 
 // layers are the rules for the code of the product, from the bottom up. Tests may import anything.
 //
-// A package is in the layer with the longest folder that matches. If none matches, as in server/internal, the package
-// needs no entry: it must obey the rule of every layer that imports it.
+// A package is in the layer with the longest folder that matches.
 var layers = []layer{
-	{"helpers", nil, "proto/... internal/... internal/vfs raftnode/identity"},
+	{"helpers", nil, "proto/... internal/... raftnode/identity mvcc/autocompact"},
 	{"log", []string{"helpers"}, "raftnode/..."},
-	{"database", []string{"helpers"}, "backend/... backend/ownrecords backend/dataversion"},
+	{"database", []string{"helpers"}, "backend/..."},
 	{"store", []string{"database"}, "mvcc/... quota/..."},
 	{"snapshots", []string{"store", "log"}, "snapshot/..."},
 
-	// The layers of the server.
-	{"base", []string{"helpers"}, "server/config server/config/tlsconfig internal/tcpport server/budget server/metrics " +
-		"internal/logtext server/tracing/... server/config/policy server/config/rule internal/weekly"},
-	{"state", []string{"base", "store", "log"},
-		"server/state/proposal server/state/apply server/state/replica server/state/auth server/state/membership server/state/schedule server/state/inspect"},
-	{"cluster", []string{"state", "snapshots"},
-		"server/cluster/boot server/cluster/discovery server/cluster/selfcheck server/cluster/reconfig server/cluster/peers server/cluster/integrity"},
-	{"maintenance", []string{"cluster"}, "server/maintenance server/maintenance/executor server/maintenance/admin server/maintenance/backups " +
-		"server/maintenance/restore server/maintenance/repair server/cluster/peers"},
-	{"api", []string{"maintenance"},
-		"server server/api/endpoints server/grpcconn server/api/rpc server/api/gateway server/api/httpapi server/api/console"},
+	{"base", []string{"helpers"}, "server/config/... server/budget server/metrics server/tracing/..."},
+	{"state", []string{"base", "store", "log"}, "server/state/..."},
+	{"cluster", []string{"state", "snapshots"}, "server/cluster/..."},
+	{"maintenance", []string{"cluster"}, "server/maintenance/..."},
+	{"api", []string{"maintenance"}, "server server/api/..."},
 
 	{"harness", []string{"api"}, "harness/..."},
-	{"programs", []string{"harness"}, "cmd/... packaging/..."},
+	{"course", []string{"harness"}, "course/..."},
+	{"programs", []string{"course"}, "cmd/... packaging/..."},
 	{"tests", []string{"programs"}, "tests/..."},
 }
 
