@@ -13,7 +13,7 @@
 // # A start
 //
 // As an example, m1 is one of three members and restarts after a power failure. Package lifetime finds nothing to repair, so [Start] opens
-// the parts in this order (server.go):
+// the parts in this order (start.go). Each file open_*.go connects the parts of one layer.
 //
 //	boot         reads the identity of m1 from the data directory, and opens its log and its database
 //	replica      loads the replicated state from the database
@@ -23,10 +23,10 @@
 //	executor     executes the maintenance tasks of m1
 //	endpoints    serve the peers m2 and m3
 //
-// Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (loops.go).
+// Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (run.go).
 // After that it serves clients, and the channel that [Server.Ready] returns is closed.
 //
-// A client's put arrives in server/api/rpc, which calls the parts that services.go names: nospace checks the quota,
+// A client's put arrives in server/api/rpc, which calls the parts that open_api.go names: nospace checks the quota,
 // and proposal blocks until the command has been applied to replica.
 //
 // [Server.Close] transfers leadership, makes clients reconnect to m2 or m3, and closes the parts in roughly the reverse order.

@@ -15,6 +15,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -164,7 +166,7 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		o := startOutages(t)
 		o.atEachSync("/snap/", func(ctx context.Context) {
-			_, _ = o.server.Rebuild(ctx, server.RebuildOptions{}) // fails if the power does
+			_, _ = o.server.Rebuild(ctx, repair.Options{}) // fails if the power does
 		})
 		o.mustHaveHit("^member/snap/$")
 	})
@@ -174,7 +176,7 @@ func TestPowerCutDuringOnlineRestore(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		o := startOutages(t, cluster.Members(1))
 		o.atEachSync("restore|/$", func(ctx context.Context) {
-			_, _ = o.server.RestoreOnline(ctx, server.RestoreOnlineOptions{ToRevision: o.server.Revision()}) // fails if the power does
+			_, _ = o.server.RestoreOnline(ctx, restore.Options{ToRevision: o.server.Revision()}) // fails if the power does
 		})
 		o.mustHaveHit("^safety/before-restore", `/tmp-restore\.db$`, `\.restore\.db$`, "^member/snap/$")
 	})

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/harness/fleet"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -45,7 +45,7 @@ func (c *Cluster) Restore(file string) int64 {
 	if err != nil {
 		c.t.Fatalf("cluster: restoring %s: %v", file, err)
 	}
-	result, err := c.Leader().Server().RestoreOnline(ctx, server.RestoreOnlineOptions{
+	result, err := c.Leader().Server().RestoreOnline(ctx, restore.Options{
 		Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash),
 	})
 	if err != nil {

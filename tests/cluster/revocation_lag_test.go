@@ -7,8 +7,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -67,7 +67,7 @@ func watcherEndsWithItsUser(t *testing.T, transfer bool) {
 	}
 	c.Heal()
 	c.WaitApplied()
-	if _, err := lagging.Server().Rebuild(t.Context(), server.RebuildOptions{}); err != nil {
+	if _, err := lagging.Server().Rebuild(t.Context(), repair.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	_, err = root.Put(ctx, "secret", "")

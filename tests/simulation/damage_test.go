@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
 	"github.com/upkeep-kv/upkeep/tests/support/replay"
@@ -111,7 +111,7 @@ func (r *run) besideDamage(victim, sound *cluster.Member) {
 		_, err := victim.Client().Defragment(ctx, victim.ClientURL())
 		r.note("defragment %s: %v", victim.Name, err)
 	case n == 7:
-		_, err := sound.Server().Rebuild(ctx, server.RebuildOptions{From: s.ID()})
+		_, err := sound.Server().Rebuild(ctx, repair.Options{From: s.ID()})
 		r.note("rebuild %s from %s: %v", sound.Name, victim.Name, err)
 	case n == 8: // the victim may have to send a state transfer
 		r.cutOff(sound)
@@ -184,7 +184,7 @@ func (r *run) repairByHand(m *cluster.Member) {
 	case s != nil && s.Replica().Backend.Damage() != nil:
 		ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Minute)
 		defer cancel()
-		_, err := s.Rebuild(ctx, server.RebuildOptions{Disarm: true})
+		_, err := s.Rebuild(ctx, repair.Options{Disarm: true})
 		r.note("rebuild %s: %v", m.Name, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
 )
@@ -193,7 +193,7 @@ func (d *day) goBack() {
 	to := d.beforeRestore - 1 - d.rng.Int64N(max(1, min(50, retained-2)))
 	restored := d.load.rec.BeginRestore(to)
 	through := oneOf(d.rng, d.c.Members()...).Server()
-	result, err := through.RestoreOnline(d.t.Context(), server.RestoreOnlineOptions{ToRevision: to})
+	result, err := through.RestoreOnline(d.t.Context(), restore.Options{ToRevision: to})
 	if err != nil {
 		d.t.Fatalf("restoring revision %d: %v", to, err)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -139,7 +139,7 @@ func (r *run) rebuildNow(m *cluster.Member) {
 		r.note("rebuild %s", m.Name)
 		s := m.Server()
 		r.mayInterrupt(m, "a rebuild", "/snap/", func(ctx context.Context) {
-			_, _ = s.Rebuild(ctx, server.RebuildOptions{}) // fails if the power does
+			_, _ = s.Rebuild(ctx, repair.Options{}) // fails if the power does
 		})
 	}
 }

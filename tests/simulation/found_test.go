@@ -14,8 +14,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -68,7 +68,7 @@ func TestReadDuringOnlineRestore(t *testing.T) {
 		}
 		restored := make(chan error, 1)
 		go func() {
-			_, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: m.Server().Revision() - 1})
+			_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: m.Server().Revision() - 1})
 			restored <- err
 		}()
 		for len(restored) == 0 {
@@ -151,7 +151,7 @@ func TestRestoreArrivesAsStateTransfer(t *testing.T) {
 				})
 			}
 		}
-		options := server.RestoreOnlineOptions{ToRevision: first, Report: missCommand}
+		options := restore.Options{ToRevision: first, Report: missCommand}
 		_, err := m.Server().RestoreOnline(t.Context(), options)
 		if value, _ := c.Get("k"); value != "1" || err == nil || time.Since(start) > 20*time.Second {
 			t.Errorf("after %v, k is %q, and the restore returns %v", time.Since(start), value, err)

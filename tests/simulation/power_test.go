@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -33,7 +33,7 @@ func (r *run) cutPower(m *cluster.Member) {
 		cut.meanwhile(func() { _, _ = client.Defragment(ctx, url) }) // fails if the power does
 	case 4:
 		cut = r.planCut(m, "a rebuild", "/snap/($|[^d])", 5)
-		cut.meanwhile(func() { _, _ = s.Rebuild(ctx, server.RebuildOptions{}) }) // fails if the power does
+		cut.meanwhile(func() { _, _ = s.Rebuild(ctx, repair.Options{}) }) // fails if the power does
 	}
 	cut.await(ctx)
 	cancel()

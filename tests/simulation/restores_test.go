@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -56,7 +56,7 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 	r.t.Helper()
 	b, s := r.backups, m.Server()
 	to := max(r.load.Watched()-r.rng.Int64N(50), s.CompactRevision(), 1)
-	options := server.RestoreOnlineOptions{ToRevision: to}
+	options := restore.Options{ToRevision: to}
 	if fromBackup, n := r.rng.IntN(2) == 0, r.rng.Int(); fromBackup && len(b.fulls) > 0 {
 		full := b.fulls[n%len(b.fulls)]
 		file, remove, err := snapshot.Unpack(context.Background(), full.file)
@@ -64,7 +64,7 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 		defer func() { r.must(remove()) }()
 		info, err := snapshot.Status(context.Background(), file, snapshot.FileOptions{})
 		r.must(err)
-		to, options = full.revision, server.RestoreOnlineOptions{Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash)}
+		to, options = full.revision, restore.Options{Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash)}
 	}
 	if !r.inHistory(to) {
 		return
@@ -73,7 +73,7 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 	ctx, cancel := context.WithTimeout(context.Background(), 4*r.pace.patience)
 	defer cancel()
 	before, restored := max(b.applied.Load(), s.Revision(), r.load.Watched()), r.beginRestore(to)
-	var result server.RestoreOnlineResult
+	var result restore.Result
 	var err error
 	restore := func() { result, err = s.RestoreOnline(ctx, options) }
 	if victim == nil {

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/internal/stall"
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/support/linearizability"
 	"github.com/upkeep-kv/upkeep/tests/support/replay"
@@ -149,7 +149,7 @@ func (r *run) rebuildMeanwhile(m *cluster.Member) {
 		r.background.Go(func() {
 			ctx, cancel := context.WithTimeout(r.t.Context(), patience)
 			defer cancel()
-			_, _ = s.Rebuild(ctx, server.RebuildOptions{}) // may fail, and the database then stays as it is
+			_, _ = s.Rebuild(ctx, repair.Options{}) // may fail, and the database then stays as it is
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -44,7 +45,7 @@ func migrateForEtcd(ctx context.Context, plan localcluster.Plan) error {
 		return nil
 	}
 	for _, s := range plan.Specs() {
-		o := server.MigrateOptions{DataDir: s.DataDir, Version: oldest, Logger: zap.NewNop()}
+		o := migration.Options{DataDir: s.DataDir, Version: oldest, Logger: zap.NewNop()}
 		if err := server.Migrate(ctx, o); err != nil {
 			return fmt.Errorf("converting %s for etcd: %w", s.Name, err)
 		}

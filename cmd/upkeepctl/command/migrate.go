@@ -11,11 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
 func newMigrate(a *app) *cobra.Command {
-	var options server.MigrateOptions
+	var options migration.Options
 	var target string
 	var lock snapshot.FileOptions
 	cmd := &cobra.Command{

@@ -9,7 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -81,7 +81,7 @@ func TestRebuildWithoutRoomFailsAtOnce(t *testing.T) {
 		c := precious(t)
 		m := c.Follower()
 		m.LeaveOnDisk(1000)
-		result, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{})
+		result, err := m.Server().Rebuild(t.Context(), repair.Options{})
 		if err == nil || !strings.Contains(err.Error(), "has only room for") || result.Duration > 10*time.Second {
 			t.Errorf("the rebuild has ended after %v with %v", result.Duration, err)
 		}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -110,7 +110,7 @@ func TestOnlineRestoreRevivesALostLease(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		rev := loseLease(t, c)
-		result, err := c.Leader().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: rev})
+		result, err := c.Leader().Server().RestoreOnline(t.Context(), restore.Options{ToRevision: rev})
 		if err != nil || result.LostLeases != orphans+1 {
 			t.Fatalf("%+v, %v", result, err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -19,7 +20,7 @@ func TestMigrationRefusesDamage(t *testing.T) {
 		time.Sleep(time.Second)
 		m.Stop()
 		m.DamageValue("precious")
-		options := server.MigrateOptions{DataDir: m.DataDir(), Version: "3.7.0", Logger: zap.NewNop()}
+		options := migration.Options{DataDir: m.DataDir(), Version: "3.7.0", Logger: zap.NewNop()}
 		if err := server.Migrate(t.Context(), options); !errors.Is(err, backend.ErrCorrupt) {
 			t.Errorf("Migrate returns %v", err)
 		}

@@ -18,6 +18,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/cluster/migration"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -34,7 +36,7 @@ func withSchedule(t *testing.T) (*cluster.Cluster, *cluster.Member) {
 
 func migrate(t *testing.T, m *cluster.Member) {
 	t.Helper()
-	options := server.MigrateOptions{DataDir: m.DataDir(), Version: "3.7.0", Logger: zap.NewNop()}
+	options := migration.Options{DataDir: m.DataDir(), Version: "3.7.0", Logger: zap.NewNop()}
 	if err := server.Migrate(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +56,7 @@ func undoPut(t *testing.T, c *cluster.Cluster, through *cluster.Member) error {
 	t.Helper()
 	rev := c.Put("config", "good")
 	c.Put("config", "bad")
-	_, failure := through.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: rev})
+	_, failure := through.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: rev})
 	for _, m := range c.Members() {
 		got, err := m.Client().Get(t.Context(), "config")
 		if err != nil || (string(got.Kvs[0].Value) == "good") != (failure == nil) {

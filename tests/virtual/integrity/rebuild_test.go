@@ -11,7 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/support/writes"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -71,7 +71,7 @@ func TestRebuild(t *testing.T) {
 				time.Sleep(time.Second)
 
 				// The alarm has not been raised yet, so the rebuild must determine which members are undamaged.
-				result, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{})
+				result, err := m.Server().Rebuild(t.Context(), repair.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -121,7 +121,7 @@ func TestRebuildDisarms(t *testing.T) {
 		diverge(m, "precious")
 		m.WaitAlarm(pb.AlarmType_CORRUPT, false)
 		c.WaitFor(3*time.Minute, "the alarm", func() bool { return len(corruptAlarms(c)) == 1 })
-		result, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{Disarm: true})
+		result, err := m.Server().Rebuild(t.Context(), repair.Options{Disarm: true})
 		if err != nil || !result.Disarmed {
 			t.Fatalf("%+v, %v", result, err)
 		}
@@ -154,7 +154,7 @@ func TestRebuildAppliesAgain(t *testing.T) {
 		}
 		done := make(chan error, 1)
 		go func() {
-			_, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{})
+			_, err := m.Server().Rebuild(t.Context(), repair.Options{})
 			done <- err
 		}()
 		lease, err := cli.Grant(t.Context(), 600)
@@ -200,7 +200,7 @@ func TestRebuildAppliesAgain(t *testing.T) {
 func TestRebuildRefusals(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		alone := cluster.Start(t, cluster.Members(1))
-		_, err := alone.Member(0).Server().Rebuild(t.Context(), server.RebuildOptions{})
+		_, err := alone.Member(0).Server().Rebuild(t.Context(), repair.Options{})
 		if err == nil || !strings.Contains(err.Error(), "restore a backup") {
 			t.Errorf("rebuild of a single member: %v", err)
 		}
@@ -212,13 +212,13 @@ func TestRebuildRefusals(t *testing.T) {
 		c.WaitApplied()
 		m, sound := c.Follower(), c.Leader()
 		diverge(m, "precious")
-		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "majority") {
+		if _, err := m.Server().Rebuild(t.Context(), repair.Options{}); err == nil || !strings.Contains(err.Error(), "majority") {
 			t.Errorf("rebuild of one of two members that differ: %v", err)
 		}
-		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{From: m.Server().ID()}); err == nil {
+		if _, err := m.Server().Rebuild(t.Context(), repair.Options{From: m.Server().ID()}); err == nil {
 			t.Error("the member was rebuilt from its own database")
 		}
-		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{From: sound.Server().ID()}); err != nil {
+		if _, err := m.Server().Rebuild(t.Context(), repair.Options{From: sound.Server().ID()}); err != nil {
 			t.Errorf("rebuild from a given member: %v", err)
 		}
 		sameHashes(t, c)
@@ -249,7 +249,7 @@ func TestRebuildWithKills(t *testing.T) {
 				go func() {
 					ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 					defer cancel()
-					_, err := s.Rebuild(ctx, server.RebuildOptions{From: from})
+					_, err := s.Rebuild(ctx, repair.Options{From: from})
 					done <- err
 				}()
 				time.Sleep(time.Duration(40+i/2*120) * time.Millisecond)
@@ -260,7 +260,7 @@ func TestRebuildWithKills(t *testing.T) {
 				if left, _ := filepath.Glob(filepath.Join(m.DataDir(), "member", "snap", "tmp*")); len(left) > 0 {
 					t.Errorf("temporary files that were not removed: %v", left)
 				}
-				if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{}); err != nil {
+				if _, err := m.Server().Rebuild(t.Context(), repair.Options{}); err != nil {
 					t.Fatal(err)
 				}
 				c.Put("k", "goes on")

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/models"
 	"github.com/upkeep-kv/upkeep/tests/models/members"
@@ -46,7 +47,7 @@ func TestReplacedDatabaseFitsModel(t *testing.T) {
 			}
 			s, from, done := m.Server(), c.Leader().Server().ID(), make(chan error, 1)
 			go func() {
-				_, err := s.Rebuild(t.Context(), server.RebuildOptions{From: from})
+				_, err := s.Rebuild(t.Context(), repair.Options{From: from})
 				done <- err
 			}()
 			put(4)
@@ -68,7 +69,7 @@ func TestReplacedDatabaseFitsModel(t *testing.T) {
 		backup := filepath.Join(t.TempDir(), "backup.db")
 		m.Snapshot(backup)
 		put(2)
-		if _, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
+		if _, err := m.Server().RestoreOnline(t.Context(), restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
 			t.Fatal(err)
 		}
 		m.Kill()

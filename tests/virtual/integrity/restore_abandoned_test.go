@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -31,7 +31,7 @@ func TestAbandonedRestoreNeverHappens(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		_, err := slow.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: rev, Report: stall})
+		_, err := slow.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: rev, Report: stall})
 		if err == nil || !strings.Contains(err.Error(), "given up") {
 			t.Errorf("the restore has returned %v", err)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -23,7 +23,7 @@ func TestOnlineRestoreWithDamagedRole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		options := server.RestoreOnlineOptions{Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash)}
+		options := restore.Options{Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash)}
 		if _, err := m.Server().RestoreOnline(t.Context(), options); err == nil {
 			t.Error("the restore has kept the damaged role")
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -59,7 +60,7 @@ func TestOnlineRestoreAtSecondTry(t *testing.T) {
 		c.WaitApplied()
 		m := c.Follower()
 		var file string
-		_, err := c.Leader().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{
+		_, err := c.Leader().Server().RestoreOnline(t.Context(), restore.Options{
 			ToRevision: at, Report: func(phase string, _, _ int64) {
 				files, _ := filepath.Glob(filepath.Join(m.DataDir(), "member", "snap", "*.restore.db"))
 				if phase != "commit" || file != "" || len(files) != 1 {
@@ -136,7 +137,7 @@ func withoutTheFile(t *testing.T, victims int, kill bool, later int) {
 		}
 	}
 	lost := 0
-	result, err := conductor.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{
+	result, err := conductor.Server().RestoreOnline(t.Context(), restore.Options{
 		ToRevision: at, Report: func(phase string, _, _ int64) {
 			if phase != "commit" || lost > 0 {
 				return

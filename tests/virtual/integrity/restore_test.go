@@ -14,8 +14,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -62,7 +62,7 @@ func TestOnlineRestore(t *testing.T) {
 		time.Sleep(time.Second)
 
 		m := c.Follower()
-		result, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{Snapshot: backup, Confirm: hashOf(t, backup)})
+		result, err := m.Server().RestoreOnline(t.Context(), restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestOnlineRestoreToLiveRevision(t *testing.T) {
 		if _, err := c.Client().Delete(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
-		result, err := c.Leader().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: at})
+		result, err := c.Leader().Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func TestOnlineRestoreToLiveRevision(t *testing.T) {
 		c.Put("k", "goes on")
 		sameHashes(t, c)
 		// The safety snapshot has the state before the restore, so the restore can be undone.
-		_, err = c.Follower().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{
+		_, err = c.Follower().Server().RestoreOnline(t.Context(), restore.Options{
 			Snapshot: result.SafetySnapshot, Confirm: hashOf(t, result.SafetySnapshot),
 		})
 		if err != nil {
@@ -162,23 +162,23 @@ func TestOnlineRestoreRefusals(t *testing.T) {
 			t.Fatal(err)
 		}
 		right := hashOf(t, backup)
-		refused := func(o server.RestoreOnlineOptions, want string) {
+		refused := func(o restore.Options, want string) {
 			t.Helper()
 			_, err := c.Leader().Server().RestoreOnline(t.Context(), o)
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%+v: %v, want %q", o, err, want)
 			}
 		}
-		refused(server.RestoreOnlineOptions{Snapshot: backup, Confirm: "deadbeef"}, "the hash given is deadbeef, but that of the snapshot is "+right)
-		refused(server.RestoreOnlineOptions{Snapshot: backup}, "confirm the restore")
-		refused(server.RestoreOnlineOptions{Snapshot: cut, Confirm: right}, "expected sha256")
-		refused(server.RestoreOnlineOptions{Snapshot: backup, Confirm: right, ToRevision: 4711}, "4711")
-		refused(server.RestoreOnlineOptions{ToRevision: 4711}, "does not hold revision 4711")
-		refused(server.RestoreOnlineOptions{ToRevision: rev, Confirm: "deadbeef"}, "deadbeef")
-		refused(server.RestoreOnlineOptions{}, "name a snapshot")
+		refused(restore.Options{Snapshot: backup, Confirm: "deadbeef"}, "the hash given is deadbeef, but that of the snapshot is "+right)
+		refused(restore.Options{Snapshot: backup}, "confirm the restore")
+		refused(restore.Options{Snapshot: cut, Confirm: right}, "expected sha256")
+		refused(restore.Options{Snapshot: backup, Confirm: right, ToRevision: 4711}, "4711")
+		refused(restore.Options{ToRevision: 4711}, "does not hold revision 4711")
+		refused(restore.Options{ToRevision: rev, Confirm: "deadbeef"}, "deadbeef")
+		refused(restore.Options{}, "name a snapshot")
 		down := c.Follower()
 		down.Stop()
-		refused(server.RestoreOnlineOptions{Snapshot: backup, Confirm: right}, "does not answer")
+		refused(restore.Options{Snapshot: backup, Confirm: right}, "does not answer")
 		down.Restart()
 		if v, _ := c.Get("k"); v != "w" {
 			t.Errorf("k has the value %q after refused restores", v)
@@ -214,7 +214,7 @@ func TestOnlineRestoreWithKills(t *testing.T) {
 				go func() {
 					ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 					defer cancel()
-					_, err := s.RestoreOnline(ctx, server.RestoreOnlineOptions{Snapshot: backup, Confirm: hashOf(t, backup)})
+					_, err := s.RestoreOnline(ctx, restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)})
 					done <- err
 				}()
 				time.Sleep(time.Duration(i*150) * time.Millisecond)
@@ -224,7 +224,7 @@ func TestOnlineRestoreWithKills(t *testing.T) {
 				c.Put("k2", "goes on")
 				sameHashes(t, c)
 				c.Leader()
-				if _, err := c.Leader().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
+				if _, err := c.Leader().Server().RestoreOnline(t.Context(), restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
 					t.Fatal(err)
 				}
 				sameHashes(t, c)
@@ -247,7 +247,7 @@ func TestOnlineRestoreIsInTheSchedule(t *testing.T) {
 		c.WaitApplied()
 		var phases []string
 		s := c.Follower().Server()
-		result, err := s.RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: at, Report: func(phase string, _, _ int64) {
+		result, err := s.RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
 			waits := strings.HasPrefix(phase, "wait: ") // the restore may first have to wait for a comparison of the members
 			if !waits && (len(phases) == 0 || phases[len(phases)-1] != phase) {
 				phases = append(phases, phase)
@@ -299,7 +299,7 @@ func TestOnlineRestoreGivenUp(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(safety, 0o700), os.WriteFile(unfinished, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, err := s.RestoreOnline(ctx, server.RestoreOnlineOptions{ToRevision: at, Report: func(phase string, _, _ int64) {
+		_, err := s.RestoreOnline(ctx, restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
 			if strings.HasPrefix(phase, "stage on ") {
 				if staged = stagedFiles(c); staged == 2 { // one on this member, and one on another
 					cancel()
@@ -336,7 +336,7 @@ func TestOnlineRestoreRefusedByApply(t *testing.T) {
 		c.WaitApplied()
 		time.Sleep(5 * time.Second) // until then, the cluster adds no member
 		m := c.Follower()
-		_, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: at, Report: func(phase string, _, _ int64) {
+		_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
 			if phase == "commit" {
 				if _, err := c.Client().MemberAddAsLearner(t.Context(), []string{"http://new:2380"}); err != nil {
 					t.Error(err)
@@ -410,7 +410,7 @@ func TestOnlineRestoreNotInTheLog(t *testing.T) {
 				}
 				var failed time.Time
 				repaired := make(chan struct{})
-				_, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: at, Report: func(phase string, _, _ int64) {
+				_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
 					if phase != "commit" {
 						return
 					}

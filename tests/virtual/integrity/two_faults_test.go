@@ -7,7 +7,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -38,7 +38,7 @@ func TestRequestedRebuildRefusesADoubtfulSource(t *testing.T) {
 		}
 		sound.Restart()
 		c.WaitApplied()
-		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{From: sound.Server().ID()}); err != nil {
+		if _, err := m.Server().Rebuild(t.Context(), repair.Options{From: sound.Server().ID()}); err != nil {
 			t.Fatal(err)
 		}
 		c.Wait("the member to serve", func() bool { return read(t, m, "k") == nil })

@@ -12,8 +12,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/support/longrun"
@@ -247,7 +248,7 @@ func TestAccountOfAReceivedDatabase(t *testing.T) {
 		s.create(t, c.Leader())
 		s.write(t, c.Leader(), 2)
 		rebuilt := c.Follower()
-		if _, err := rebuilt.Server().Rebuild(t.Context(), server.RebuildOptions{}); err != nil {
+		if _, err := rebuilt.Server().Rebuild(t.Context(), repair.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		c.AddMember(true)
@@ -268,7 +269,7 @@ func TestAccountOfAReceivedDatabase(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = c.Leader().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{
+		_, err = c.Leader().Server().RestoreOnline(t.Context(), restore.Options{
 			Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash),
 		})
 		want := "of which 2 MiB are current data, but the quota of " + rebuilt.Name + " is 1 MiB"

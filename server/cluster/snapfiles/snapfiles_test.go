@@ -1,4 +1,4 @@
-package server
+package snapfiles
 
 import (
 	"context"
@@ -40,7 +40,7 @@ func TestStagedFileOfARunningRestore(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		inPlace := func() error { return nil }
-		go snapFiles{InPlace: inPlace, Schedule: s.State, Images: images, Ready: ready, Logger: zap.NewNop()}.purge(ctx)
+		go Keeper{InPlace: inPlace, Schedule: s.State, Images: images, Ready: ready, Logger: zap.NewNop()}.Purge(ctx)
 		time.Sleep(2*purgeInterval + time.Second)
 		if _, err := os.Stat(staged); err != nil {
 			t.Errorf("during the restore: %v", err)

@@ -1,4 +1,4 @@
-package server
+package migration
 
 import (
 	"context"
@@ -12,15 +12,13 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/cluster/snapfiles"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
-// This file replaces the log of a stopped member with one that etcd can read.
-
-// migrateLog applies all entries that are known to be committed, and flushes the database. Then it replaces the log
+// ReplaceLog applies all entries that are known to be committed, and flushes the database. Then it replaces the log
 // with one that starts after these entries.
-func (s *Server) migrateLog(ctx context.Context, log *boot.Opened, opts MigrateOptions) error {
-	r := &s.replica
+func ReplaceLog(ctx context.Context, r *replica.State, log *boot.Opened, files snapfiles.Keeper, opts Options) error {
 	conf, tail, err := applyCommitted(r, log.ID, log.Recovered)
 	if err != nil {
 		return err
@@ -41,7 +39,7 @@ func (s *Server) migrateLog(ctx context.Context, log *boot.Opened, opts MigrateO
 	if index == 0 {
 		return nil // the member has joined a cluster but received no entries yet
 	}
-	if err := s.snapFiles.write(index, term, conf, opts.Version); err != nil {
+	if err := files.Write(index, term, conf, opts.Version); err != nil {
 		return err
 	}
 	opts.Logger.Info("applied the log to the database", zap.Uint64("index", index), zap.Int("entries-left", len(tail)))

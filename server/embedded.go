@@ -9,12 +9,16 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
 	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
-// The methods in this file are for code in the same process: package main and tests. Clients and peers use the gRPC services.
+// The methods in this file are for code in the same process: package main and tests. Clients and peers use the gRPC
+// services.
 
 // Ready returns a channel that is closed once the member has joined a quorum, published itself and begun to serve clients.
 func (s *Server) Ready() <-chan struct{} { return s.life.Ready }
@@ -52,13 +56,13 @@ func (s *Server) Raft() raftnode.Status { return s.node.Status() }
 func (s *Server) Replica() *replica.State { return &s.replica }
 
 // UnderMaintenance reports whether this member is being defragmented, as a maintenance task or by a direct call.
-func (s *Server) UnderMaintenance() bool { return s.maintainer.Defragmenting() }
+func (s *Server) UnderMaintenance() bool { return s.executor.Defragmenting() }
 
 // Alarms returns the cluster's alarms as this member has applied them.
 func (s *Server) Alarms() []*pb.AlarmMember { return executor.AlarmMembers(s.replica.Alarms) }
 
 // Figures returns the sizes, progress and health of this member, which the leader uses to plan maintenance.
-func (s *Server) Figures() *schedulepb.Figures { return s.maintainer.Figures() }
+func (s *Server) Figures() *schedulepb.Figures { return s.executor.Figures() }
 
 // Commit writes the changes that this member has applied to its database file now, instead of at the end of the batch interval.
 func (s *Server) Commit(ctx context.Context) error { return s.replica.Backend.Flush(ctx) }
@@ -76,11 +80,8 @@ func (s *Server) HashKV(ctx context.Context, rev int64) (mvcc.HashKVResult, erro
 	return s.replica.Store.HashKV(ctx, rev)
 }
 
-// JobProgress is the progress of one maintenance job.
-type JobProgress = executor.JobProgress
-
 // MaintenanceProgress returns the maintenance jobs that are running on this member, oldest first.
-func (s *Server) MaintenanceProgress() []JobProgress { return s.observers.Jobs.List() }
+func (s *Server) MaintenanceProgress() []executor.JobProgress { return s.observers.Jobs.List() }
 
 // ClientURLs returns the URLs on which this member listens for gRPC clients. If the configuration has port 0, they have
 // the port that the system has chosen.
@@ -93,4 +94,17 @@ func (s *Server) ClientURLs() (urls []string) {
 		urls = append(urls, u.String())
 	}
 	return urls
+}
+
+// Rebuild replaces this member's database, which may be damaged, with a copy from another member. It blocks until this is complete. The
+// member continues to serve requests, except at the moment of the replacement. If it is the leader, it first transfers leadership.
+func (s *Server) Rebuild(ctx context.Context, o repair.Options) (repair.Result, error) {
+	return s.executor.Rebuild(ctx, o)
+}
+
+// RestoreOnline restores the running cluster to the state in a snapshot, or to an earlier revision that is not compacted. It is a
+// maintenance task: the call blocks until no other task is open, or until ctx ends, and no other task starts while it runs.
+func (s *Server) RestoreOnline(ctx context.Context, o restore.Options) (restore.Result, error) {
+	result, err := s.executor.Restore(ctx, o)
+	return result, admin.CallError(err)
 }

@@ -1,4 +1,6 @@
-package server
+// Package snapfiles looks after the files next to the database of a running member. It writes and removes raft's
+// snapshot files, which etcd reads, and removes the files that failed online restores have left.
+package snapfiles
 
 import (
 	"context"
@@ -20,9 +22,8 @@ import (
 // purgeInterval is the interval at which superseded files are removed. Source: etcd.
 const purgeInterval = 30 * time.Second
 
-// snapFiles looks after the files next to the database of a running member. It writes and removes raft's snapshot
-// files, which etcd reads, and removes the files that failed online restores have left.
-type snapFiles struct {
+// Keeper looks after the files of one member.
+type Keeper struct {
 	FS       vfs.FS
 	Dir      string
 	InPlace  func() error // returns an error if Dir may be the directory of another member
@@ -35,27 +36,28 @@ type snapFiles struct {
 	Logger   *zap.Logger
 }
 
-// save writes a snapshot file. The file contains the log index up to which the database is complete. The raft node never calls save
-// concurrently.
-func (f snapFiles) save(index, term uint64, confState *raftpb.ConfState) error {
+// Save writes a snapshot file. The file contains the log index up to which the database is complete. The raft node
+// never calls Save concurrently.
+func (f Keeper) Save(index, term uint64, confState *raftpb.ConfState) error {
 	if err := f.InPlace(); err != nil {
 		return err
 	}
 	start := time.Now()
-	err := f.write(index, term, confState, f.Cluster.Version())
+	err := f.Write(index, term, confState, f.Cluster.Version())
 	f.Metrics.RaftSnapshotSaved(time.Since(start))
 	return err
 }
 
-func (f snapFiles) write(index, term uint64, confState *raftpb.ConfState, version string) error {
+// Write writes a snapshot file for a stopped member, with the given cluster version.
+func (f Keeper) Write(index, term uint64, confState *raftpb.ConfState, version string) error {
 	snap := f.Cluster.Snap(index, term)
 	snap.ConfState, snap.Version = confState, version
 	_, err := snapfile.Write(f.FS, f.Dir, snap)
 	return err
 }
 
-// purge removes superseded files: those of failed online restores, and snapshot files beyond --max-snapshots.
-func (f snapFiles) purge(ctx context.Context) {
+// Purge removes superseded files: those of failed online restores, and snapshot files beyond --max-snapshots.
+func (f Keeper) Purge(ctx context.Context) {
 	for routine.Sleep(ctx, purgeInterval) == nil {
 		if f.InPlace() != nil {
 			continue

@@ -3,11 +3,7 @@ package server
 import (
 	"context"
 
-	"go.uber.org/zap"
-
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/api/services"
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
@@ -24,8 +20,8 @@ func (s *Server) startLoops() {
 	s.life.Run(
 		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
 		s.leases.FollowLeadership, s.leases.RevokeExpired, s.leases.Checkpoint,
-		func(ctx context.Context) { s.space.WatchDisk(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) },
-		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend,
+		func(ctx context.Context) { s.space.WatchDisk(ctx, s.executor.SparesDisk, s.leadership.HandOver) },
+		s.memory.Follow, s.snapFiles.Purge, failures.WatchNode, failures.WatchBackend,
 		s.logStall().Report, func(ctx context.Context) { s.commitStall().Report(ctx, s.logger) }, s.expiry.Watch,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
@@ -47,9 +43,9 @@ func (s *Server) startLoops() {
 			lifetime.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}
-	s.life.Run(s.observers.Day.Run, s.releaseOldEntries)
-	s.life.Run(s.maintainer.Loops()...)
-	s.maintainer.Plan()
+	s.life.Run(s.observers.Day.Run, s.garbage.ReleaseOldEntries)
+	s.life.Run(s.executor.Loops()...)
+	s.executor.Plan()
 }
 
 // join publishes this member's name and URLs through the log, which requires a quorum. Then it starts to serve clients.
@@ -69,19 +65,18 @@ func (s *Server) join(ctx context.Context) {
 		s.joining.FindSeparate(ctx)
 		s.life.Background.Go(func() { s.joining.WatchSeparate(ctx) })
 	}
-	s.logAlarms()
-	s.logExceededQuota()
+	s.space.WarnAtStart()
 	readmitted := s.notes.Readmitted()
 	if !readmitted {
 		s.notes.DropWanted()
 	}
-	s.releaseGarbage()
+	s.garbage.Release(s.replica.Store.Stats().Keys)
 	if !s.keepUsers(ctx, restarted) {
 		return
 	}
 	s.endpoints.ServeClients()
 	close(s.life.Ready)
-	if readmitted && s.members.RegainVote(ctx, s.maintainer.MayStayLearner, s.logger) {
+	if readmitted && s.members.RegainVote(ctx, s.executor.MayStayLearner, s.logger) {
 		s.notes.DropReadmitted()
 	}
 }
@@ -91,25 +86,6 @@ func (s *Server) join(ctx context.Context) {
 func (s *Server) hasPublished() bool {
 	self, _ := s.replica.Cluster.Member(s.id)
 	return len(self.ClientURLs) > 0
-}
-
-// logAlarms warns of each raised alarm, because operators expect a restart with a larger quota to end it.
-func (s *Server) logAlarms() {
-	for _, alarm := range s.replica.Alarms.List(pb.AlarmType_NONE) {
-		s.logger.Warn("an alarm is still raised, because a restart does not disarm it; "+
-			"run `upkeepctl maintenance status` for the next step",
-			zap.Stringer("alarm", alarm.Type), zap.String("member-id", identity.Hex(alarm.Member)))
-	}
-}
-
-// logExceededQuota warns of a database that is too large for any write. A start raises no alarm for it.
-func (s *Server) logExceededQuota() {
-	size, limit := s.space.Limit.Size(), s.space.Limit.Bytes()
-	if limit >= 0 && size >= limit && len(s.replica.Alarms.List(pb.AlarmType_NOSPACE)) == 0 {
-		s.logger.Warn("the database exceeds its quota, so the next write may raise NOSPACE; "+
-			"check --quota-backend-bytes, or run `upkeepctl maintenance run recover --follow`",
-			zap.Int64("quota-size-bytes", limit), zap.Int64("size-bytes", size))
-	}
 }
 
 // keepUsers applies --users-file in the background. It returns true once the member may serve clients, and false if ctx ends first.

@@ -1,4 +1,4 @@
-package server
+package replica
 
 import (
 	"go.etcd.io/raft/v3/raftpb"
@@ -7,12 +7,12 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
-// stateMachine returns the state machine for the raft node.
-func (s *Server) stateMachine() raftnode.StateMachine {
-	if s.gates == nil {
-		return s.replica.Machine
+// Gated returns the state machine for the raft node. If gates is not nil, a test can stall it with them.
+func (s *State) Gated(gates *stall.Gates) raftnode.StateMachine {
+	if gates == nil {
+		return s.Machine
 	}
-	return gatedMachine{s.replica.Machine, s.gates}
+	return gatedMachine{s.Machine, gates}
 }
 
 // gatedMachine lets a test stall the applier before each change of the state.

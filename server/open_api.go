@@ -1,9 +1,9 @@
 package server
 
 import (
-	"cmp"
-	"context"
+	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
@@ -17,38 +17,40 @@ import (
 	"github.com/upkeep-kv/upkeep/server/api/services"
 	"github.com/upkeep-kv/upkeep/server/api/serving"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
-	"github.com/upkeep-kv/upkeep/server/cluster/joining"
-	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
-	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
+	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 )
 
-// This file opens the services on top of the log, and connects them to the ports.
+// This file connects the packages in server/api.
 
-// openGuard opens the check of the addresses from which calls come.
-func (s *Server) openGuard(o *boot.Opened) {
-	s.guard = perimeter.New(perimeter.Config{
-		Settings: s.cfg.Config, Cluster: s.replica.Cluster, HasUsers: s.replica.Auth.Enabled, Lookup: s.boot.Lookup,
-		Logger: s.logger,
-	})
-	var contacts []string
-	for _, m := range o.Contacts {
-		contacts = append(contacts, m.PeerURLs...)
+// openGate opens the gate for calls. A member that behaves like etcd refuses them only while it starts.
+func (s *Server) openGate() {
+	s.gate = serving.Gate{
+		Ready: s.life.Ready, ElectionTimeout: s.cfg.ElectionTimeout, RequestTimeout: s.cfg.RequestTimeout(),
 	}
-	s.guard.Expect(contacts)
-	s.guard.Announce(s.hasPublished())
+	if !s.cfg.likeEtcd() {
+		s.gate.Damage, s.gate.KeepsUp, s.gate.InService = s.healer, s.node.KeepsUp, s.node.InService
+		s.gate.Stall, s.gate.Separate = s.stall, s.separate
+	}
 }
 
-// openServices opens the services on top of the log: leadership, leases, membership and maintenance.
+// separate implements serving.Gate.Separate. Callers are not authenticated yet, so only the status has the details.
+func (s *Server) separate() error {
+	if s.joining.Separate() != nil {
+		return contract.ErrSeparate
+	}
+	return nil
+}
+
+// openServices opens the services on top of the log: leadership, leases and membership.
 func (s *Server) openServices() {
 	r := &s.replica
 	s.log = proposal.Log{
 		Node: s.node, Auth: r.Auth, Cluster: r.Cluster, Alarms: r.Alarms, Metrics: s.metrics,
 		Logger: s.logger,
 	}
-	s.space.ID, s.space.Log, s.space.Backend, s.space.Files = s.id, s.log, s.replica.Backend, s.disk.Files()
 	s.tokenUses = services.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
 	s.leadership = &reconfig.Leadership{
 		ID: s.id, Node: s.node, Transport: s.transport, Cluster: r.Cluster, Stopping: s.life.Stopping, Logger: s.logger,
@@ -69,28 +71,6 @@ func (s *Server) openServices() {
 		Replaced: r.Changed.State, PlainMembers: r.Changed.PlainMembers, Ready: s.life.Ready, Logger: s.logger,
 		Moved: &atomic.Pointer[[]string]{},
 	}
-	s.maintainer = executor.Open(s.maintained())
-	s.space.MakesRoom = s.maintainer.MakesRoom
-	s.space.Withdrawn = func() bool { return s.gate.Refusal(serving.Data) != nil }
-	s.space.WaitsFor = s.maintainer.WritesWaitFor
-}
-
-// maintained returns the parts of this member that package executor needs.
-func (s *Server) maintained() executor.Member {
-	o := s.observers
-	return executor.Member{
-		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
-		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images, Healer: s.healer,
-		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
-		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
-		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
-		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
-		Observer: executor.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
-		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
-		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
-		Settings: s.room, WriteRate: o.WriteRate.PerSecond, Forced: s.lineage.Record.Survivor == s.id,
-		RefusedClients: s.guard.RefusedClients,
-	}
 }
 
 // openDays opens the record of this member's last day.
@@ -100,7 +80,7 @@ func (s *Server) openDays() {
 		Recorder: s.observers.Day, Transport: s.transport, Config: s.cfg.Config,
 		Restarted: s.hasPublished(), Settings: s.room,
 		Forecast: func() (string, float64) {
-			return s.maintainer.Figures().Forecast, s.maintainer.SecondsUntilFull()
+			return s.executor.Figures().Forecast, s.executor.SecondsUntilFull()
 		},
 	}
 }
@@ -114,54 +94,14 @@ func (s *Server) openLike(o *boot.Opened) {
 	s.like.Open(likeetcd.Member{
 		ID: s.id, Config: s.cfg.Config, Node: s.node, Recovered: o.Recovered,
 		Raise: s.space.Raise, ReportDefrag: s.metrics.DefragBlocks,
-		ActiveSince: s.transport.ActiveSince, Defragment: s.maintainer.PeerService().Defragment,
+		ActiveSince: s.transport.ActiveSince, Defragment: s.executor.PeerService().Defragment,
 	})
-}
-
-// openJoining opens the service for machines that were started with --join, and for members that have moved.
-func (s *Server) openJoining() error {
-	state, err := s.dir.ReadFounding(s.disk.Files())
-	if err != nil {
-		return err
-	}
-	secret, err := joining.ReadSecret(s.cfg.JoinTokenFile)
-	if err != nil {
-		return err
-	}
-	s.joining = joining.NewMember(joining.MemberConfig{
-		ID: s.id, ClusterID: s.clusterID, Settings: s.cfg.Config, Founding: state, Secret: secret,
-		Cluster: s.replica.Cluster, Transport: s.transport, Guard: s.guard, Logger: s.logger,
-		HasLeader: func() bool { return s.node.Lead() != 0 }, IsLeader: s.node.IsLeader, IsReady: s.life.IsReady,
-		HasMajority: func(ctx context.Context) bool { return s.node.LinearizableRead(ctx) == nil },
-		WantsVoters: func() bool { return s.replica.Schedule.Now().Policy.GetMembers().GetVoters() > 0 },
-		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval, Add: s.members.AdmitJoining, Move: s.move,
-		Record: s.lineage.Record, Revision: s.replica.Store.Revision, LogReaches: s.selfCheck.LogReaches,
-		SuspectSuccessor: s.selfCheck.SuspectSuccessor, Gone: s.gone,
-		Successors: s.selfCheck.Successors, ChangeRecord: s.lineage.Change,
-	})
-	return nil
-}
-
-// rival returns an error while there is another cluster beside this one.
-func (s *Server) rival() error {
-	return cmp.Or(s.selfCheck.Held(), s.joining.Separate(), s.joining.Rival(), s.selfCheck.Rival())
-}
-
-// move changes the addresses of this member in the member list.
-func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())
-	defer cancel()
-	if _, err := s.members.Update(ctx, s.id, peerURLs); err != nil {
-		return err
-	}
-	s.publication.Moved.Store(&clientURLs)
-	return s.publication.Propose(ctx)
 }
 
 // serve creates all servers, and starts to serve peers.
 func (s *Server) serve() error {
 	s.transport.Attach(s.node, services.PeerCalls{
-		Images: s.images, PeerService: s.maintainer.PeerService(), ClusterID: s.clusterID, Lineage: s.selfCheck.Lineage, State: &s.replica,
+		Images: s.images, PeerService: s.executor.PeerService(), ClusterID: s.clusterID, Lineage: s.selfCheck.Lineage, State: &s.replica,
 		Node: s.node, Transport: s.transport, Leadership: s.leadership, Leases: s.leases, Changer: s.members, Like: s.like,
 		Life: s.life, Logger: s.logger,
 	})
@@ -174,13 +114,13 @@ func (s *Server) serve() error {
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,
 		HTTP: s.httpConfig(health), Etcd: s.guard.Handler(s.transport.EtcdHandler()),
-		Requests: grpcserver.NewIntake(largeRequests{s.requests}), OpenTracer: s.cfg.OpenTracer,
+		Requests: grpcserver.NewIntake(s.memory.Requests), OpenTracer: s.cfg.OpenTracer,
 	}
 	forPeers := s.transport.NewServer(s.guard.ServerOptions()...)
 	peerpb.RegisterTokensServer(forPeers, s.tokenUses)
 	inspectpb.RegisterDaysServer(forPeers, s.days)
 	peerpb.RegisterJoiningServer(forPeers, s.joining.Service())
-	peerpb.RegisterIntegrityServer(forPeers, s.maintainer.IntegrityService())
+	peerpb.RegisterIntegrityServer(forPeers, s.executor.IntegrityService())
 	options := s.cfg.rpcOptions()
 	options.Gate = &s.gate
 	if s.cfg.OwnClientsOnly {
@@ -206,13 +146,13 @@ func (s *Server) rpcDeps() rpc.Deps {
 		Admission:   s.space,
 		KV:          read,
 		LimitedKV:   read,
-		Budget:      s.budget,
+		Budget:      s.memory.Responses,
 		Watches:     r.Hub,
 		Leases:      s.leases,
 		Cluster:     s.members,
-		Maintenance: s.maintainer.EtcdService(APIVersion),
+		Maintenance: s.executor.EtcdService(APIVersion),
 		Auth:        r.Auth,
-		Upkeep:      s.maintainer.Service(),
+		Upkeep:      s.executor.Service(),
 		Limits:      r.Limits,
 		Writers:     s.writers,
 		Inspect:     s.inspect(),
@@ -221,14 +161,38 @@ func (s *Server) rpcDeps() rpc.Deps {
 	}
 }
 
+func (c settings) rpcOptions() rpc.Options {
+	return rpc.Options{
+		MaxRequestBytes:      int(c.MaxRequestBytes),
+		MaxTxnOps:            int(c.MaxTxnOps),
+		MaxConcurrentStreams: c.MaxConcurrentStreams,
+		KeepAliveMinTime:     max(c.GRPCKeepAliveMinTime, time.Nanosecond),
+		KeepAliveInterval:    orNever(c.GRPCKeepAliveInterval),
+		KeepAliveTimeout:     orNever(c.GRPCKeepAliveTimeout),
+		ElectionTimeout:      c.ElectionTimeout,
+		WarnUnaryDuration:    c.WarningUnaryRequestDuration,
+		WarnReadDuration:     c.WarningApplyDuration,
+		CertificateUsers:     c.ClientTLS.ClientCertAuth,
+		NotServingOnDefrag:   c.Gates.StopGRPCServiceOnDefrag,
+	}
+}
+
+// orNever returns d, or the longest duration if d is 0. In the configuration, 0 means never, but in rpc.Options it means the default.
+func orNever(d time.Duration) time.Duration {
+	if d == 0 {
+		return math.MaxInt64
+	}
+	return d
+}
+
 func (s *Server) inspect() inspect.Member {
 	r := &s.replica
 	return inspect.New(inspect.Parts{
 		ClusterID: s.clusterID, MemberID: s.id, Name: s.cfg.Name, Version: Version, Quota: s.room.Quota,
 		Backend: r.Backend, Store: r.Store, Hub: r.Hub, Lessor: r.Lessor, Node: s.node, Cluster: r.Cluster,
-		Account:   s.maintainer.Account,
+		Account:   s.executor.Account,
 		Days:      s.days.All,
-		Revisions: &r.Machine.Revisions, Writers: s.maintainer.Writers, LeaderlessSince: s.observers.LeaderlessSince.Load,
+		Revisions: &r.Machine.Revisions, Writers: s.executor.Writers, LeaderlessSince: s.observers.LeaderlessSince.Load,
 		ActiveSince: s.transport.ActiveSince, Files: s.disk.Files(), LogDir: s.dir.WAL, SnapDir: s.dir.Snap, Pace: s.observers.Governor,
 	})
 }

@@ -36,14 +36,14 @@ func (s *Server) observeLevels() {
 		PendingEvents: func() int64 { return int64(s.replica.Hub.Stats().Pending) },
 		Leases:        func() int64 { return int64(s.replica.Lessor.Len()) },
 
-		DBData:           func() int64 { return s.maintainer.Account().Data },
-		DBHistory:        func() int64 { return s.maintainer.Account().History },
-		DBUnused:         func() int64 { return s.maintainer.Account().Unused },
-		DBPacked:         func() int64 { return s.maintainer.Account().Packed },
-		SecondsUntilFull: s.maintainer.SecondsUntilFull,
+		DBData:           func() int64 { return s.executor.Account().Data },
+		DBHistory:        func() int64 { return s.executor.Account().History },
+		DBUnused:         func() int64 { return s.executor.Account().Unused },
+		DBPacked:         func() int64 { return s.executor.Account().Packed },
+		SecondsUntilFull: s.executor.SecondsUntilFull,
 
 		DiskFree: s.space.Disk.LeastFreeBytes,
-		DiskFull: s.maintainer.DiskFull,
+		DiskFull: s.executor.DiskFull,
 
 		ExpiringCertificates:   func() int64 { return int64(len(s.expiry.Warnings())) },
 		CertificateSecondsLeft: s.expiry.SecondsLeft,
@@ -52,23 +52,23 @@ func (s *Server) observeLevels() {
 		MaxClientConnections:     s.listeners.Clients.Max,
 		RefusedClientConnections: s.listeners.Clients.Refused,
 
-		MaintenancePaused:  func() bool { return s.maintainer.Schedule().Paused != nil },
-		MaintenanceWaiting: func() int64 { return int64(len(s.maintainer.Schedule().Waiting)) },
-		MaintenanceRuns:    s.maintainer.OpenRuns,
-		WantedVoters:       s.maintainer.WantedVoters,
-		RunningVoters:      s.maintainer.RunningVoters,
-		ToleratedLosses:    s.maintainer.ToleratedLosses,
-		BackupTime:         s.maintainer.Backups().Newest,
-		BackupAge:          s.maintainer.Backups().Age,
-		RestoreBlocked:     func() bool { return s.maintainer.Backups().RestoreProblem() != "" },
-		Limits:             s.maintainer.LimitLevels,
+		MaintenancePaused:  func() bool { return s.executor.Schedule().Paused != nil },
+		MaintenanceWaiting: func() int64 { return int64(len(s.executor.Schedule().Waiting)) },
+		MaintenanceRuns:    s.executor.OpenRuns,
+		WantedVoters:       s.executor.WantedVoters,
+		RunningVoters:      s.executor.RunningVoters,
+		ToleratedLosses:    s.executor.ToleratedLosses,
+		BackupTime:         s.executor.Backups().Newest,
+		BackupAge:          s.executor.Backups().Age,
+		RestoreBlocked:     func() bool { return s.executor.Backups().RestoreProblem() != "" },
+		Limits:             s.executor.LimitLevels,
 		PaceShare:          func() float64 { return s.observers.Governor.Stats().Share },
 		Debt:               func() int64 { return s.observers.Governor.Stats().Debt },
 		AllowedDebt:        func() int64 { return s.observers.Governor.Stats().AllowedDebt },
 		WriteDelay:         func() float64 { return s.observers.Governor.Stats().Delayed.Seconds() },
 		PacePiece:          func() float64 { return s.observers.Governor.Stats().Piece.Seconds() },
 		Budget: func() metrics.Budget {
-			b, requests := s.budget.Stats(), s.requests.Stats()
+			b, requests := s.memory.Responses.Stats(), s.memory.Requests.Stats()
 			return metrics.Budget{
 				TotalBytes: b.Total, AnswerBytes: b.Answers, QueueBytes: b.Queues, Waiting: int64(b.Waiting),
 				RequestBytes: requests.Answers, WaitingRequests: int64(requests.Waiting),
@@ -81,4 +81,12 @@ func (s *Server) observeLevels() {
 func (s *Server) inUseBytes() int64 {
 	sizes := s.replica.Backend.Sizes()
 	return s.like.InUse(sizes.File, sizes.Live())
+}
+
+func (c settings) gates() []metrics.Gate {
+	var gates []metrics.Gate
+	for _, g := range c.Gates.List() {
+		gates = append(gates, metrics.Gate(g))
+	}
+	return gates
 }

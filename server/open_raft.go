@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,12 +10,15 @@ import (
 
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/api/observers"
 	"github.com/upkeep-kv/upkeep/server/api/services"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
+
+// This file connects raftnode and its transport.
 
 // The round trip to a peer is measured once per heartbeatsPerProbe heartbeats, but at most once per minProbeInterval. With the default
 // heartbeat interval, this is every 3 s.
@@ -76,7 +80,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 	cfg := raftnode.Config{
 		ID: s.id, ClusterID: s.clusterID,
 		WAL: o.WAL, Recovered: o.Recovered, ConfState: confState, Applied: applied, Barrier: barrier,
-		StateMachine: s.stateMachine(), Transport: s.raftTransport(s.transport),
+		StateMachine: s.replica.Gated(s.gates), Transport: s.raftTransport(s.transport),
 		StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
 		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(),
 		NewTicker: opts.NewTicker, PreVote: s.cfg.PreVote,
@@ -84,8 +88,8 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		PollAtStart:                !s.cfg.likeEtcd(),
 		LearnerForgetsLeader:       s.cfg.Joins(),
 		MaxRequestBytes:            int(s.cfg.MaxRequestBytes),
-		Memory:                     s.budget,
-		LogMemoryBytes:             s.logBytes(),
+		Memory:                     s.memory.Responses,
+		LogMemoryBytes:             s.memory.LogBytes(),
 		MessageBytes:               s.limits.MessageBytes,
 		MessagesInFlight:           s.limits.MessagesInFlight,
 		Coalesce:                   s.cfg.CoalesceProposals,
@@ -95,7 +99,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		CatchUpEntries:  s.cfg.SnapshotCatchUpEntries,
 		SnapshotEntries: s.cfg.SnapshotCount,
 		RequestTimeout:  s.cfg.RequestTimeout(),
-		SaveSnap:        s.snapFiles.save,
+		SaveSnap:        s.snapFiles.Save,
 		LacksSnapFile:   s.dir.LacksSnapFile(s.disk.Files(), o.Recovered),
 		Logger:          s.logger,
 		Observer:        s.observers.Node(&s.replica),
@@ -110,7 +114,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 // raftTransport returns the transport that raft uses. It is t, wrapped as the options Sent and Transport require.
 func (o Options) raftTransport(t raftnode.Transport) raftnode.Transport {
 	if o.Sent != nil {
-		t = recordingTransport{t, o.Sent}
+		t = observers.Sending(t, o.Sent)
 	}
 	if o.Transport != nil {
 		t = o.Transport(t)
@@ -118,15 +122,13 @@ func (o Options) raftTransport(t raftnode.Transport) raftnode.Transport {
 	return t
 }
 
-// recordingTransport reports all messages to a function before it sends them.
-type recordingTransport struct {
-	raftnode.Transport
-	sent func([]*raftpb.Message)
-}
-
-func (t recordingTransport) Send(messages []*raftpb.Message) {
-	t.sent(messages)
-	t.Transport.Send(messages)
+// checkImage checks the pages of a database from another member. The sender has checked the changes, unless it runs
+// etcd or an earlier release.
+func (s *Server) checkImage(ctx context.Context, path string) error {
+	if err := s.replica.Backend.CheckReceived(ctx, path); err != nil {
+		return fmt.Errorf("the received database cannot be used: %w", err)
+	}
+	return nil
 }
 
 // membershipChanged updates the transport's peers after a membership change was applied or a state transfer was installed. It is called

@@ -1,0 +1,63 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
+	"github.com/upkeep-kv/upkeep/server/api/likeetcd"
+	"github.com/upkeep-kv/upkeep/server/api/serving"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
+	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+)
+
+// This file connects the packages in server/maintenance.
+
+// openHealer opens the healer, unless the member behaves like etcd.
+func (s *Server) openHealer(a lifetime.Attempt) {
+	if s.cfg.likeEtcd() {
+		return
+	}
+	s.healer = repair.NewHealer(repair.HealerConfig{
+		ID: s.id, State: &s.replica, Node: s.node, Logger: s.logger, MayRebuild: s.cfg.RebuildFromPeers,
+		Repaired: cmp.Or(a.Damage, a.Replaced), StartAgain: s.watchdog().ReplayLog,
+	})
+}
+
+// openMaintenance opens the executor of tasks, and the guard of the quota.
+func (s *Server) openMaintenance() {
+	s.space.ID, s.space.Log, s.space.Backend, s.space.Files = s.id, s.log, s.replica.Backend, s.disk.Files()
+	s.executor = executor.Open(s.maintained())
+	s.space.MakesRoom = s.executor.MakesRoom
+	s.space.Withdrawn = func() bool { return s.gate.Refusal(serving.Data) != nil }
+	s.space.WaitsFor = s.executor.WritesWaitFor
+}
+
+// maintained returns the parts of this member that package executor needs.
+func (s *Server) maintained() executor.Member {
+	o := s.observers
+	return executor.Member{
+		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
+		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images, Healer: s.healer,
+		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
+		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
+		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
+		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
+		Observer: executor.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
+		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
+		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
+		Settings: s.room, WriteRate: o.WriteRate.PerSecond, Forced: s.lineage.Record.Survivor == s.id,
+		RefusedClients: s.guard.RefusedClients,
+	}
+}
+
+// compactor returns the loop that replaces Upkeep's automatic compaction, or nil.
+func (c settings) compactor() func(context.Context, autocompact.Cluster) {
+	if !c.likeEtcd() {
+		return nil
+	}
+	return func(ctx context.Context, cluster autocompact.Cluster) {
+		likeetcd.Compact(ctx, cluster, c.AutoCompaction)
+	}
+}

@@ -1,0 +1,189 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/stall"
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/lease"
+	"github.com/upkeep-kv/upkeep/mvcc/watch"
+	"github.com/upkeep-kv/upkeep/server/api/likeetcd"
+	"github.com/upkeep-kv/upkeep/server/api/observers"
+	"github.com/upkeep-kv/upkeep/server/api/serving"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/cluster/snapfiles"
+	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/state/apply"
+	"github.com/upkeep-kv/upkeep/server/state/auth"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
+)
+
+// This file connects the database, the store and the packages in server/state.
+
+// loadReplica takes over the parts that boot has opened, and loads the replicated state from the database. An error means that the
+// database is damaged.
+func (s *Server) loadReplica(o *boot.Opened) error {
+	s.cfg, s.id, s.clusterID, s.replica.Backend = settings{o.Config, s.cfg.Clients}, o.ID, o.ClusterID, o.Backend
+	if s.cfg.likeEtcd() {
+		s.like = likeetcd.New(&s.replica)
+	}
+	s.metrics.Identify(metrics.Identity{MemberID: s.id, Version: APIVersion, Gates: s.cfg.gates()})
+	err := s.replica.Load(replica.Config{
+		MemberID: s.id, ClusterID: s.clusterID, MaxLearners: s.cfg.MaxLearners,
+		Store: s.like.Store(s.store()), Leases: s.cfg.leases(s.observers), Auth: auth.Config{
+			Tokens: s.tokens, SimpleTTL: time.Duration(s.cfg.AuthTokenTTLSeconds) * time.Second, BcryptCost: int(s.cfg.BcryptCost),
+			// These functions are called only while a request is served, so s.node is already set.
+			Applied: func() uint64 { return s.node.AppliedIndex() },
+			CatchUp: s.catchUpWithToken,
+			Logger:  s.logger,
+		},
+		Watches: s.watches(),
+		Apply: apply.Config{
+			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged, AppliedElsewhere: s.appliedElsewhere,
+			Irreparable: s.irreparable, LogEndAtStart: o.End().Index,
+		},
+		Metrics: s.metrics, Logger: s.logger, WarnApply: s.cfg.WarningApplyDuration,
+	})
+	if err != nil {
+		return err
+	}
+	s.room.Follow(s.replica.Schedule, o.Backend)
+	s.space.Disk.Open(o.Backend, s.replica.Alarms.Raised(nospace.Alarm(s.id)))
+	s.snapFiles = snapfiles.Keeper{
+		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster, Images: s.images,
+		Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
+		InPlace: s.boot.InPlace,
+	}
+	return nil
+}
+
+func (c settings) database(disk Disk, quota func() int64, o *observers.Set) backend.Config {
+	if c.likeEtcd() {
+		quota = nil // etcd raises NOSPACE without waiting for a compaction
+	}
+	return backend.Config{
+		Quota:            quota,
+		Logger:           o.Logger,
+		BatchInterval:    c.BackendBatchInterval,
+		BatchLimit:       c.BackendBatchLimit,
+		InitialMmapBytes: initialMmapBytes(disk, c.QuotaBackendBytes),
+		FreelistArray:    c.BackendFreelistArray,
+		NoSync:           c.UnsafeNoFsync || disk.NoSync,
+		NoChecksums:      c.likeEtcd(),
+		Mlock:            c.MemoryMlock,
+		OnCommit:         o.Committed,
+		OnReplace:        o.Day.Changed,
+		Pace:             o.Governor,
+		BeforeCommit:     disk.BeforeCommit,
+		FreeBytes:        disk.FreeBytes,
+	}
+}
+
+// defaultMmapBytes is the minimum size of the memory map of the database file. The map uses address space, but no memory. When the file
+// outgrows the map, bbolt must map it again, which blocks until all readers are done.
+const defaultMmapBytes = 10 << 30
+
+func initialMmapBytes(disk Disk, quotaBytes int64) int64 {
+	return max(cmp.Or(disk.LeastMapBytes, defaultMmapBytes), quotaBytes+quotaBytes/10)
+}
+
+func (s *Server) store() mvcc.Config {
+	c, o, disk, dir := s.cfg, s.observers, s.disk, s.dir
+	checkpoints := mvcc.Checkpoints{
+		Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free,
+		LeastChanges: s.limits.CheckpointChanges, Interval: s.limits.CheckpointInterval, Always: !c.likeEtcd(),
+		InPlace: s.boot.InPlace,
+	}
+	return mvcc.Config{
+		Logger:               o.Logger,
+		CompactionBatchLimit: c.CompactionBatchLimit,
+		CompactionSleep:      c.CompactionSleepInterval,
+		Pace:                 o.Governor,
+		Checkpoints:          checkpoints,
+		NoChecksums:          c.likeEtcd(),
+		SkipCompactionHash:   s.skipsCompactionHash,
+		OnCompactionPiece: func(p mvcc.CompactionProgress) {
+			o.CompactionPiece(p)
+			s.gates.Pass(stall.Compaction)
+		},
+		OnCompaction: func(info mvcc.CompactionInfo) {
+			o.Metrics.IndexCompacted(info.IndexHold)
+			o.Metrics.Compacted(info.Duration)
+			o.Compacted(info)
+		},
+	}
+}
+
+// smallStoreBytes is the size up to which the hash of a compaction takes only a few milliseconds.
+const smallStoreBytes = 8 << 20
+
+// skipsCompactionHash reports whether a compaction should not compute its hash, for which it would have to read all
+// data. A leader that runs etcd may ask for the hash, whatever the feature gates of this member are.
+func (s *Server) skipsCompactionHash() bool {
+	needed := s.cfg.Gates.CompactHashCheck || s.cfg.likeEtcd() || s.replica.Cluster.PlainLog()
+	return !needed && s.replica.Backend.Sizes().Live() > smallStoreBytes
+}
+
+func (s *Server) watches() watch.Config {
+	c := watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.memory.Responses, TotalBytes: s.memory.WatchBytes()}
+	c.QueueEntries, c.FeedCommits, c.CatchUpRevisions = s.limits.WatchQueue, s.limits.WatchFeed, s.limits.WatchHistory
+	c.Gates = s.gates
+	if s.cfg.likeEtcd() {
+		return likeetcd.Watches(c)
+	}
+	return c
+}
+
+// mostLeaseDelay is how long an expired lease may wait for its revocation, so that requests can go first.
+const mostLeaseDelay = 10 * time.Second
+
+func (c settings) leases(o *observers.Set) lease.Config {
+	mostLate := mostLeaseDelay
+	if c.likeEtcd() {
+		mostLate = 0 // etcd never revokes more than 1000 leases in a second
+	}
+	return lease.Config{
+		MostLate:          mostLate,
+		MinTTL:            c.minLeaseSeconds(),
+		CheckpointEnabled: c.Gates.LeaseCheckpoint,
+		CheckpointPersist: c.Gates.LeaseCheckpointPersist,
+		Logger:            o.Logger,
+		Granted:           o.Metrics.LeaseGranted,
+		Revoked:           o.Metrics.LeaseRevoked,
+		Renewed:           o.Metrics.LeaseRenewed,
+	}
+}
+
+// minLeaseSeconds returns the minimum TTL of a lease.
+func (c settings) minLeaseSeconds() int64 {
+	return int64((cmp.Or(c.ShortestLease, 3*c.ElectionTimeout/2) + time.Second - 1) / time.Second)
+}
+
+// parseTokens parses --auth-token.
+func (c settings) parseTokens() (auth.Tokens, error) {
+	tokens, err := auth.ParseTokens(c.AuthToken)
+	if err != nil {
+		return tokens, fmt.Errorf("--auth-token %q: %w", c.AuthToken, err)
+	}
+	return tokens, nil
+}
+
+// catchUpWithToken waits for the entry with which another member has issued a token. Even a renewal or a serializable
+// read then needs the log. If that hangs, the client should return to the other member.
+func (s *Server) catchUpWithToken(ctx context.Context) error {
+	ctx, release := s.gate.While(ctx, serving.Log)
+	defer release()
+	err := s.node.LinearizableRead(ctx)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// irreparable implements apply.Config.Irreparable.
+func (s *Server) irreparable() bool { return !s.cfg.likeEtcd() && s.isAlone() && !s.boot.CanReplay() }
