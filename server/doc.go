@@ -23,8 +23,8 @@
 //	executor     executes the maintenance tasks of m1
 //	endpoints    serve the peers m2 and m3
 //
-// Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (run.go).
-// After that it serves clients, and the channel that [Server.Ready] returns is closed.
+// Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log
+// (run.go). After that it serves clients, and the channel that [Server.Ready] returns is closed.
 //
 // A client's put arrives in server/api/rpc, which calls the parts that open_api.go names: nospace checks the quota,
 // and proposal blocks until the command has been applied to replica.

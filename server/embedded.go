@@ -96,14 +96,16 @@ func (s *Server) ClientURLs() (urls []string) {
 	return urls
 }
 
-// Rebuild replaces this member's database, which may be damaged, with a copy from another member. It blocks until this is complete. The
-// member continues to serve requests, except at the moment of the replacement. If it is the leader, it first transfers leadership.
+// Rebuild replaces this member's database, which may be damaged, with a copy from another member. It blocks until this
+// is complete. The member continues to serve requests, except at the moment of the replacement. If it is the leader, it
+// first transfers leadership.
 func (s *Server) Rebuild(ctx context.Context, o repair.Options) (repair.Result, error) {
 	return s.executor.Rebuild(ctx, o)
 }
 
-// RestoreOnline restores the running cluster to the state in a snapshot, or to an earlier revision that is not compacted. It is a
-// maintenance task: the call blocks until no other task is open, or until ctx ends, and no other task starts while it runs.
+// RestoreOnline restores the running cluster to the state in a snapshot, or to an earlier revision that is not
+// compacted. It is a maintenance task: the call blocks until no other task is open, or until ctx ends, and no other
+// task starts while it runs.
 func (s *Server) RestoreOnline(ctx context.Context, o restore.Options) (restore.Result, error) {
 	result, err := s.executor.Restore(ctx, o)
 	return result, admin.CallError(err)

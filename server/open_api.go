@@ -54,11 +54,12 @@ func (s *Server) openServices() {
 	s.tokenUses = services.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
 	s.leadership = &reconfig.Leadership{
 		ID: s.id, Node: s.node, Transport: s.transport, Cluster: r.Cluster, Stopping: s.life.Stopping, Logger: s.logger,
-		Heartbeat: s.cfg.HeartbeatInterval, ElectionTimeout: s.cfg.ElectionTimeout, RequestTimeout: s.cfg.RequestTimeout(),
+		Heartbeat: s.cfg.HeartbeatInterval, ElectionTimeout: s.cfg.ElectionTimeout,
+		RequestTimeout: s.cfg.RequestTimeout(),
 	}
 	s.leases = services.Leases{
-		Lessor: r.Lessor, Store: r.Store, Node: s.node, Log: s.log, Leadership: s.leadership, Metrics: s.metrics, Logger: s.logger,
-		LikeEtcd: s.cfg.likeEtcd(),
+		Lessor: r.Lessor, Store: r.Store, Node: s.node, Log: s.log, Leadership: s.leadership,
+		Metrics: s.metrics, Logger: s.logger, LikeEtcd: s.cfg.likeEtcd(),
 	}
 	s.members = reconfig.Changer{
 		ID: s.id, Cluster: r.Cluster, Node: s.node, Transport: s.transport, Leadership: s.leadership,
@@ -90,7 +91,8 @@ func (s *Server) openLike(o *boot.Opened) {
 	if !s.cfg.likeEtcd() {
 		return
 	}
-	s.logger.Warn("--like=etcd: this member reproduces the weaknesses of etcd and does not maintain itself; use it only for tests")
+	s.logger.Warn("--like=etcd: this member reproduces the weaknesses of etcd and does not maintain itself; " +
+		"use it only for tests")
 	s.like.Open(likeetcd.Member{
 		ID: s.id, Config: s.cfg.Config, Node: s.node, Recovered: o.Recovered,
 		Raise: s.space.Raise, ReportDefrag: s.metrics.DefragBlocks,
@@ -101,9 +103,9 @@ func (s *Server) openLike(o *boot.Opened) {
 // serve creates all servers, and starts to serve peers.
 func (s *Server) serve() error {
 	s.transport.Attach(s.node, services.PeerCalls{
-		Images: s.images, PeerService: s.executor.PeerService(), ClusterID: s.clusterID, Lineage: s.selfCheck.Lineage, State: &s.replica,
-		Node: s.node, Transport: s.transport, Leadership: s.leadership, Leases: s.leases, Changer: s.members, Like: s.like,
-		Life: s.life, Logger: s.logger,
+		Images: s.images, PeerService: s.executor.PeerService(), ClusterID: s.clusterID, Lineage: s.selfCheck.Lineage,
+		State: &s.replica, Node: s.node, Transport: s.transport, Leadership: s.leadership, Leases: s.leases,
+		Changer: s.members, Like: s.like, Life: s.life, Logger: s.logger,
 	})
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
@@ -112,8 +114,8 @@ func (s *Server) serve() error {
 		Closing: s.closing.Load,
 	}
 	s.endpoints = endpoints.Servers{
-		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,
-		HTTP: s.httpConfig(health), Etcd: s.guard.Handler(s.transport.EtcdHandler()),
+		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger,
+		Like: s.like, HTTP: s.httpConfig(health), Etcd: s.guard.Handler(s.transport.EtcdHandler()),
 		Requests: grpcserver.NewIntake(s.memory.Requests), OpenTracer: s.cfg.OpenTracer,
 	}
 	forPeers := s.transport.NewServer(s.guard.ServerOptions()...)
@@ -133,8 +135,8 @@ func (s *Server) serve() error {
 	return nil
 }
 
-// rpcDeps selects the implementation of each gRPC service. For each service, server/api/rpc declares a small interface, and checks requests
-// and permissions before it calls the implementation.
+// rpcDeps selects the implementation of each gRPC service. For each service, server/api/rpc declares a small interface,
+// and checks requests and permissions before it calls the implementation.
 func (s *Server) rpcDeps() rpc.Deps {
 	r := &s.replica
 	read := services.NewReader(s.id, s.clusterID, r, s.node, s.metrics, s.cfg.Joins())
@@ -177,7 +179,8 @@ func (c settings) rpcOptions() rpc.Options {
 	}
 }
 
-// orNever returns d, or the longest duration if d is 0. In the configuration, 0 means never, but in rpc.Options it means the default.
+// orNever returns d, or the longest duration if d is 0. In the configuration, 0 means never, but in rpc.Options it
+// means the default.
 func orNever(d time.Duration) time.Duration {
 	if d == 0 {
 		return math.MaxInt64
@@ -193,7 +196,8 @@ func (s *Server) inspect() inspect.Member {
 		Account:   s.executor.Account,
 		Days:      s.days.All,
 		Revisions: &r.Machine.Revisions, Writers: s.executor.Writers, LeaderlessSince: s.observers.LeaderlessSince.Load,
-		ActiveSince: s.transport.ActiveSince, Files: s.disk.Files(), LogDir: s.dir.WAL, SnapDir: s.dir.Snap, Pace: s.observers.Governor,
+		ActiveSince: s.transport.ActiveSince, Files: s.disk.Files(), LogDir: s.dir.WAL, SnapDir: s.dir.Snap,
+		Pace: s.observers.Governor,
 	})
 }
 

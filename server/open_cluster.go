@@ -13,16 +13,17 @@ import (
 
 // This file connects the packages in server/cluster.
 
-// newSelfCheck returns the Checker that determines whether this process may act under the member's ID. Call it after the log has been read.
+// newSelfCheck returns the Checker that determines whether this process may act under the member's ID. Call it after
+// the log has been read.
 func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 	c := selfcheck.Config{
 		ID: s.id, ClusterID: s.clusterID, Dir: s.dir, Restarted: o.Restarted, LogEnd: o.End(),
 		Founds: o.Founds(), RebuildFromPeers: s.cfg.RebuildFromPeers,
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.Leave, IsReady: s.life.IsReady, Fail: s.life.Fail, Removed: s.removedByOthers,
-		Joins: s.cfg.Joins(), StaysOut: lifetime.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
-		ElectionTimeout: s.cfg.ElectionTimeout, ChangeRecord: s.lineage.Change, KnownSuccessors: s.lineage.Successors,
-		LookupDelay: s.boot.LookupDelay,
+		Joins: s.cfg.Joins(), StaysOut: lifetime.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage,
+		HasData: s.replica.Store.Revision() > 1, ElectionTimeout: s.cfg.ElectionTimeout,
+		ChangeRecord: s.lineage.Change, KnownSuccessors: s.lineage.Successors, LookupDelay: s.boot.LookupDelay,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known
@@ -60,7 +61,8 @@ func (s *Server) openJoining() error {
 		HasLeader: func() bool { return s.node.Lead() != 0 }, IsLeader: s.node.IsLeader, IsReady: s.life.IsReady,
 		HasMajority: func(ctx context.Context) bool { return s.node.LinearizableRead(ctx) == nil },
 		WantsVoters: func() bool { return s.replica.Schedule.Now().Policy.GetMembers().GetVoters() > 0 },
-		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval, Add: s.members.AdmitJoining, Move: s.move,
+		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval,
+		Add: s.members.AdmitJoining, Move: s.move,
 		Record: s.lineage.Record, Revision: s.replica.Store.Revision, LogReaches: s.selfCheck.LogReaches,
 		SuspectSuccessor: s.selfCheck.SuspectSuccessor, Gone: s.gone,
 		Successors: s.selfCheck.Successors, ChangeRecord: s.lineage.Change,

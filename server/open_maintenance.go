@@ -40,12 +40,15 @@ func (s *Server) maintained() executor.Member {
 	return executor.Member{
 		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
 		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images, Healer: s.healer,
-		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
+		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication,
+		Limit: s.space.Limit, Space: s.space.Disk,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
-		Observer: executor.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
-		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
+		Observer: executor.Observer{
+			Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied,
+		},
+		Jobs: &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
 		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
 		Settings: s.room, WriteRate: o.WriteRate.PerSecond, Forced: s.lineage.Record.Survivor == s.id,
 		RefusedClients: s.guard.RefusedClients,

@@ -25,8 +25,8 @@ import (
 
 // This file connects the database, the store and the packages in server/state.
 
-// loadReplica takes over the parts that boot has opened, and loads the replicated state from the database. An error means that the
-// database is damaged.
+// loadReplica takes over the parts that boot has opened, and loads the replicated state from the database. An error
+// means that the database is damaged.
 func (s *Server) loadReplica(o *boot.Opened) error {
 	s.cfg, s.id, s.clusterID, s.replica.Backend = settings{o.Config, s.cfg.Clients}, o.ID, o.ClusterID, o.Backend
 	if s.cfg.likeEtcd() {
@@ -36,7 +36,8 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 	err := s.replica.Load(replica.Config{
 		MemberID: s.id, ClusterID: s.clusterID, MaxLearners: s.cfg.MaxLearners,
 		Store: s.like.Store(s.store()), Leases: s.cfg.leases(s.observers), Auth: auth.Config{
-			Tokens: s.tokens, SimpleTTL: time.Duration(s.cfg.AuthTokenTTLSeconds) * time.Second, BcryptCost: int(s.cfg.BcryptCost),
+			Tokens: s.tokens, SimpleTTL: time.Duration(s.cfg.AuthTokenTTLSeconds) * time.Second,
+			BcryptCost: int(s.cfg.BcryptCost),
 			// These functions are called only while a request is served, so s.node is already set.
 			Applied: func() uint64 { return s.node.AppliedIndex() },
 			CatchUp: s.catchUpWithToken,
@@ -44,8 +45,8 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		},
 		Watches: s.watches(),
 		Apply: apply.Config{
-			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged, AppliedElsewhere: s.appliedElsewhere,
-			Irreparable: s.irreparable, LogEndAtStart: o.End().Index,
+			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged,
+			AppliedElsewhere: s.appliedElsewhere, Irreparable: s.irreparable, LogEndAtStart: o.End().Index,
 		},
 		Metrics: s.metrics, Logger: s.logger, WarnApply: s.cfg.WarningApplyDuration,
 	})
@@ -55,8 +56,8 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 	s.room.Follow(s.replica.Schedule, o.Backend)
 	s.space.Disk.Open(o.Backend, s.replica.Alarms.Raised(nospace.Alarm(s.id)))
 	s.snapFiles = snapfiles.Keeper{
-		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster, Images: s.images,
-		Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
+		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster,
+		Images: s.images, Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
 		InPlace: s.boot.InPlace,
 	}
 	return nil
@@ -84,8 +85,8 @@ func (c settings) database(disk Disk, quota func() int64, o *observers.Set) back
 	}
 }
 
-// defaultMmapBytes is the minimum size of the memory map of the database file. The map uses address space, but no memory. When the file
-// outgrows the map, bbolt must map it again, which blocks until all readers are done.
+// defaultMmapBytes is the minimum size of the memory map of the database file. The map uses address space, but no
+// memory. When the file outgrows the map, bbolt must map it again, which blocks until all readers are done.
 const defaultMmapBytes = 10 << 30
 
 func initialMmapBytes(disk Disk, quotaBytes int64) int64 {
@@ -130,9 +131,11 @@ func (s *Server) skipsCompactionHash() bool {
 }
 
 func (s *Server) watches() watch.Config {
-	c := watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.memory.Responses, TotalBytes: s.memory.WatchBytes()}
-	c.QueueEntries, c.FeedCommits, c.CatchUpRevisions = s.limits.WatchQueue, s.limits.WatchFeed, s.limits.WatchHistory
-	c.Gates = s.gates
+	c := watch.Config{
+		Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Gates: s.gates,
+		Memory: s.memory.Responses, TotalBytes: s.memory.WatchBytes(),
+		QueueEntries: s.limits.WatchQueue, FeedCommits: s.limits.WatchFeed, CatchUpRevisions: s.limits.WatchHistory,
+	}
 	if s.cfg.likeEtcd() {
 		return likeetcd.Watches(c)
 	}

@@ -1,7 +1,8 @@
 package server
 
-// Close transfers leadership if possible, waits for open calls, stops serving, commits the database and releases the data directory. It
-// blocks until all of this is done. If the member runs in a pod that its StatefulSet no longer has, it also leaves the cluster.
+// Close transfers leadership if possible, waits for open calls, stops serving, commits the database and releases the
+// data directory. It blocks until all of this is done. If the member runs in a pod that its StatefulSet no longer has,
+// it also leaves the cluster.
 func (s *Server) Close() error {
 	s.closing.Store(true)
 	s.leadership.HandOver()
@@ -13,16 +14,17 @@ func (s *Server) Close() error {
 	return err
 }
 
-// Kill simulates a power failure as far as a process can. It does not transfer leadership, and the database file stays as it was after the
-// last commit. To simulate the loss of writes to the log, use a Disk.FS that drops them. All goroutines have ended when Kill returns.
+// Kill simulates a power failure as far as a process can. It does not transfer leadership, and the database file stays
+// as it was after the last commit. To simulate the loss of writes to the log, use a Disk.FS that drops them. All
+// goroutines have ended when Kill returns.
 func (s *Server) Kill() {
 	s.killed.Store(true)
 	_ = s.life.Stop(nil) // always an error, because the database was abandoned
 	<-s.life.Done
 }
 
-// close closes the parts and returns the errors from closing them. Each part is closed before the parts that it uses: first maintenance
-// and clients, then the log, then the state.
+// close closes the parts and returns the errors from closing them. Each part is closed before the parts that it uses:
+// first maintenance and clients, then the log, then the state.
 func (s *Server) close() error {
 	r := &s.replica
 	// The seal and the checkpoint must not be written to a directory that has replaced the member's own.

@@ -36,6 +36,7 @@ func dial(address string, config *tls.Config, options ...grpc.DialOption) (*grpc
 	if config != nil {
 		security = credentials.NewTLS(config)
 	}
-	options = append(options, grpc.WithTransportCredentials(security), grpc.WithNoProxy(), grpc.WithUnaryInterceptor(peers.ByEtcdsName))
+	options = append(options, grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
+		grpc.WithUnaryInterceptor(peers.ByEtcdsName))
 	return grpc.NewClient(address, options...)
 }

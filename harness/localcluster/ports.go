@@ -71,7 +71,8 @@ func (s Spec) checkPorts(addresses ...string) error {
 func (s Spec) listen(address string) (net.Listener, error) {
 	l, err := tcpport.ListenAlone("tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("member %s: %w; choose other ports with --base-port", s.Name, tcpport.Explain(err, address))
+		return nil, fmt.Errorf("member %s: %w; choose other ports with --base-port", s.Name,
+			tcpport.Explain(err, address))
 	}
 	return l, nil
 }

@@ -87,7 +87,8 @@ func Open(l net.Listener, c Config) (*Relay, error) {
 		pings = keepalive.EnforcementPolicy{MinTime: 1, PermitWithoutStream: true}
 	}
 	r.calls = grpc.NewServer(
-		grpc.UnknownServiceHandler(r.serve), grpc.StatsHandler(c.Observer.StatsHandler()), grpc.Creds(tlsconfig.Terminated()),
+		grpc.UnknownServiceHandler(r.serve), grpc.StatsHandler(c.Observer.StatsHandler()),
+		grpc.Creds(tlsconfig.Terminated()),
 		grpc.MaxRecvMsgSize(math.MaxInt32),
 		grpc.KeepaliveEnforcementPolicy(pings),
 		grpc.MaxConcurrentStreams(uint32(c.Flags.MaxConcurrentStreams)),

@@ -4,6 +4,8 @@
 //
 //	cmdline.Ctl("snapshot status", "/mnt/my backup") // `upkeepctl snapshot status '/mnt/my backup'`
 //
+// Scripts that Upkeep writes or prints quote their words with [ShellWord].
+//
 // The author of a message does not know how its reader connects. Only upkeepctl does, and it adds these flags to the
 // commands that it prints; see [Connection]. Messages also contain users' text, such as the name of a key, which may
 // read like a command. So Ctl marks a command that needs a cluster, and only marked commands get the flags. Users' text

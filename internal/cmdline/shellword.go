@@ -1,5 +1,3 @@
-// This part of the package quotes users' text for the commands that advice and scripts contain.
-
 package cmdline
 
 import (

@@ -1,14 +1,3 @@
-// Package datadir names the files of a data directory, and protects the small ones with a checksum.
-//
-// A file is a JSON object, or lines of text. It ends with the CRC-32C of all earlier bytes, at a place where Upkeep
-// 0.7.0 ignores it: in the last field of the object, or in a line of its own.
-//
-//	{"cluster":7,"lineage":7,"checksum":"…"}
-//
-// A file without a checksum is from such a release, and is accepted if it has one of the two forms.
-//
-// A single flipped bit is corrected, because some of the content exists nowhere else. After any other damage, the owner
-// of the file decides how to continue without it.
 package datadir
 
 import (
@@ -54,7 +43,8 @@ const (
 	trailerBytes = len(label + `01234567"}`)
 )
 
-// WriteChecked stores content atomically and durably. It must be a JSON object with at least one field, or lines of ASCII.
+// WriteChecked stores content atomically and durably. It must be a JSON object with at least one field, or lines of
+// ASCII.
 func WriteChecked(files vfs.FS, path string, content []byte) error {
 	body := slices.Concat(content, []byte("{"))
 	if fields, isObject := bytes.CutSuffix(content, []byte("}")); isObject {

@@ -1,8 +1,3 @@
-// This part of the package recognizes the directory `member` of a machine that has only waited for a cluster.
-//
-// A machine with --join creates this directory, and stores the ID of its disk there, before it has any data. If its
-// start fails or is stopped, the directory remains. A restore may take its place.
-
 package datadir
 
 import (

@@ -1,8 +1,3 @@
-// This part of the package gives the segments of a log their names, and recognizes them.
-//
-// Code that moves or removes a log must not rely on the ending .wal, because --wal-dir may be a directory in which an
-// operator keeps other files with this ending.
-
 package datadir
 
 import (

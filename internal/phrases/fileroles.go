@@ -1,6 +1,3 @@
-// This part of the package names the roles that members create for --users-file. upkeepctl recognizes the users of the file
-// by these roles.
-
 package phrases
 
 const (

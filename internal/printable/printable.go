@@ -3,7 +3,7 @@
 //
 //	printable.Line("m1\x1b[2J") // m1\x1b[2J, with a visible backslash
 //
-// All other text stays as it is, so escaping twice does no harm.
+// All other text stays as it is, so escaping twice does no harm. [Duration] writes a time as a user would type it.
 package printable
 
 import (

@@ -8,7 +8,8 @@ import (
 )
 
 func TestDecode(t *testing.T) {
-	for _, content := range []string{"aé\n", "\ufeffaé\n", "\xff\xfea\x00\xe9\x00\n\x00", "\xfe\xff\x00a\x00\xe9\x00\n"} {
+	for _, content := range []string{"aé\n", "\ufeffaé\n", "\xff\xfea\x00\xe9\x00\n\x00",
+		"\xfe\xff\x00a\x00\xe9\x00\n"} {
 		if text, err := Decode([]byte(content)); text != "aé\n" || err != nil {
 			t.Errorf("%q: %q, %v", content, text, err)
 		}

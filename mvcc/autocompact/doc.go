@@ -18,8 +18,8 @@
 //	When is a compaction due?      Compactor.keepWindow in compactor.go
 //	Which sample is old enough?    Record.Dated and Expired in ages.go
 //
-// A student of etcd can stop here. server/state/apply/timeline.go stores the samples, server/maintenance/executor/retention.go proposes
-// the commands, and mvcc/compact.go deletes the revisions.
+// A student of etcd can stop here. server/state/apply/timeline.go stores the samples,
+// server/maintenance/executor/retention.go proposes the commands, and mvcc/compact.go deletes the revisions.
 //
 // # Other compactions that the server proposes
 //

@@ -2,8 +2,9 @@ package autocompact
 
 import (
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 // These are the modes of automatic compaction.
@@ -12,8 +13,8 @@ const (
 	CompactRevision = "revision"
 )
 
-// Retention is the amount of history that automatic compaction keeps: a Period in mode periodic, or a number of Revisions in mode revision.
-// If both are zero, automatic compaction is off.
+// Retention is the amount of history that automatic compaction keeps: a Period in mode periodic, or a number of
+// Revisions in mode revision. If both are zero, automatic compaction is off.
 type Retention struct {
 	Mode      string
 	Period    time.Duration
@@ -29,19 +30,7 @@ func (r *Retention) String() string {
 		return strconv.FormatInt(r.Revisions, 10)
 	}
 	if r.Period > 0 {
-		return shortDuration(r.Period)
+		return printable.Duration(r.Period)
 	}
 	return "0"
-}
-
-// shortDuration formats a duration without trailing zero units: 2h instead of 2h0m0s.
-func shortDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
 }

@@ -135,7 +135,9 @@ func QuotaUnder(p *schedulepb.Policy, f *schedulepb.Figures) int64 {
 // RetentionUnder returns the retention that a member has once it has applied a policy.
 func RetentionUnder(p *schedulepb.Policy, f *schedulepb.Figures) autocompact.Retention {
 	s := f.GetSettings()
-	return retentionOf(autocompact.Retention{Period: time.Duration(s.GetFlagRetention()), Revisions: s.GetFlagRevisions()}, p)
+	return retentionOf(autocompact.Retention{
+		Period: time.Duration(s.GetFlagRetention()), Revisions: s.GetFlagRevisions(),
+	}, p)
 }
 
 // FlagsFor returns etcd's flags for the retention and the quota of a policy, or "" if it has neither.

@@ -46,13 +46,14 @@ type behaviour struct {
 
 func newSide(t *testing.T, id uint64, version string) *side {
 	s := &side{arrived: make(chan *raftpb.Message, 16), lost: make(chan struct{}, 16)}
-	s.self = Self{ID: id, ClusterID: 7, Version: version, URLs: func() []string { return nil }, Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+	dial := func(ctx context.Context, peer string) (net.Conn, error) {
 		u, err := url.Parse(peer)
 		if err != nil {
 			return nil, err
 		}
 		return new(net.Dialer).DialContext(ctx, "tcp", u.Host)
-	}}
+	}
+	s.self = Self{ID: id, ClusterID: 7, Version: version, URLs: func() []string { return nil }, Dial: dial}
 	s.behaves.Store(&behaviour{})
 	paths := http.NewServeMux()
 	paths.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) {

@@ -40,21 +40,23 @@ func (m Member) Follow(ctx context.Context) {
 	}
 }
 
-// WatchBytes returns the memory limit for the queues of all watchers. If clients do not read their events, gRPC also queues several times
-// this amount. Therefore the limit must be low on machines with little memory.
+// WatchBytes returns the memory limit for the queues of all watchers. If clients do not read their events, gRPC also
+// queues several times this amount. Therefore the limit must be low on machines with little memory.
 func (m Member) WatchBytes() int {
 	const least, most = 4 << 20, 64 << 20
 	return int(min(max(m.Responses.Largest()/8, least), most))
 }
 
-// BatchBytes returns the size from which a batch is committed to the database at once. If the disk is slow, two batches wait for it, and
-// their data is also in the log and in bbolt's pages. So a member with little memory needs small batches.
+// BatchBytes returns the size from which a batch is committed to the database at once. If the disk is slow, two batches
+// wait for it, and their data is also in the log and in bbolt's pages. So a member with little memory needs small
+// batches.
 func (m Member) BatchBytes() int {
 	const least, most = 1 << 20, 32 << 20
 	return int(min(max(m.Responses.Largest()/16, least), most))
 }
 
-// LogBytes returns the memory for entries of the log. It is several times the size of a batch, whose entries stay until it is committed.
+// LogBytes returns the memory for entries of the log. It is several times the size of a batch, whose entries stay until
+// it is committed.
 func (m Member) LogBytes() uint64 { return uint64(max(m.Responses.Largest()/2, 8<<20)) }
 
 // LargeRequests is the memory for large requests until they are answered. It implements grpcserver.Requests.

@@ -121,7 +121,9 @@ func loseOne(t *testing.T) *cluster.Cluster {
 	id := lost.Server().ID()
 	lost.Kill()
 	c.WaitFor(2*replaceAfter, "the removal of m2", func() bool {
-		return !slices.ContainsFunc(c.Member(0).Server().Members(), func(m membership.Member) bool { return m.ID == id })
+		return !slices.ContainsFunc(c.Member(0).Server().Members(), func(m membership.Member) bool {
+			return m.ID == id
+		})
 	})
 	if !slices.ContainsFunc(c.Member(0).Server().Members(), func(m membership.Member) bool { return m.IsLearner }) {
 		t.Fatal("the standby was promoted before the lost voter was removed")

@@ -176,7 +176,8 @@ func TestPowerCutDuringOnlineRestore(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		o := startOutages(t, cluster.Members(1))
 		o.atEachSync("restore|/$", func(ctx context.Context) {
-			_, _ = o.server.RestoreOnline(ctx, restore.Options{ToRevision: o.server.Revision()}) // fails if the power does
+			// Fails if the power does.
+			_, _ = o.server.RestoreOnline(ctx, restore.Options{ToRevision: o.server.Revision()})
 		})
 		o.mustHaveHit("^safety/before-restore", `/tmp-restore\.db$`, `\.restore\.db$`, "^member/snap/$")
 	})

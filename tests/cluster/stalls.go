@@ -45,7 +45,8 @@ func (m *Member) excuseRemoved() {
 	}
 	for _, other := range *listed {
 		s := other.Server()
-		if s != nil && !slices.ContainsFunc(own.Members(), func(one membership.Member) bool { return one.ID == s.ID() }) {
+		if s != nil &&
+			!slices.ContainsFunc(own.Members(), func(one membership.Member) bool { return one.ID == s.ID() }) {
 			other.excuseTask()
 		}
 	}

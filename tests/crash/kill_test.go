@@ -48,8 +48,8 @@ func valueAt(index uint64) []byte {
 	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, index*0x9e3779b97f4a7c15), 1+int(index%40))
 }
 
-// open starts the member as server/cluster/boot does. It finishes an interrupted state transfer and applies the entries that
-// the database lacks.
+// open starts the member as server/cluster/boot does. It finishes an interrupted state transfer and applies the entries
+// that the database lacks.
 func open(t *testing.T, dir string) *killed {
 	k := &killed{t: t, dir: dir}
 	must(t, os.MkdirAll(k.snap(""), 0o700))

@@ -53,8 +53,8 @@ func appliedOf(file []byte) (uint64, error) {
 }
 
 // receivingMember is a member that receives state transfers, reduced to its log and its directory. It installs state
-// transfers in the same order as raftnode/append.go and server/state/apply: write a record to the log and sync it, rename the
-// file, sync the directory, release the old log.
+// transfers in the same order as raftnode/append.go and server/state/apply: write a record to the log and sync it,
+// rename the file, sync the directory, release the old log.
 type receivingMember struct {
 	disk *Recorder
 	log  *wal.WAL

@@ -14,7 +14,8 @@ import (
 var corePackages = []string{
 	"raftnode", "raftnode/transport", "raftnode/wal", "mvcc", "mvcc/index",
 	"backend", "backend/internal/boltfile", "backend/internal/dbfile", "backend/internal/trust",
-	"server/cluster/boot", "server/state/membership", "server/cluster/reconfig", "server/cluster/selfcheck", "server/cluster/joining",
+	"server/cluster/boot", "server/state/membership", "server/cluster/reconfig",
+	"server/cluster/selfcheck", "server/cluster/joining",
 }
 
 // excuse is a reason why the simulation need not catch a mutation.

@@ -7,7 +7,8 @@
 //	each change         a table in mvcc/internal/checksums    in index.checkpoint
 //	the small buckets   one sum, which each commit updates    in the seal, db.seal
 //
-// Checksums cannot show that a member has applied something wrongly. For that, server/cluster/integrity compares the members.
+// Checksums cannot show that a member has applied something wrongly. For that, server/cluster/integrity compares the
+// members.
 //
 // # What is checked, and when
 //

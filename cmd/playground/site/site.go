@@ -87,7 +87,9 @@ func (s *builder) addDir(prefix, from string) error {
 // addPages adds the console, the scenes, and the page around them.
 func (s *builder) addPages() error {
 	// The page comes last, because it replaces the index of the console.
-	for _, dir := range [][2]string{{"console/", "server/api/console/page"}, {"scenes/", "docs/scenes"}, {"", "cmd/playground/site/page"}} {
+	for _, dir := range [][2]string{
+		{"console/", "server/api/console/page"}, {"scenes/", "docs/scenes"}, {"", "cmd/playground/site/page"},
+	} {
 		if err := s.addDir(dir[0], dir[1]); err != nil {
 			return err
 		}

@@ -1,5 +1,3 @@
-// Package endpoints runs the servers on the ports of a member: gRPC and HTTP for clients, gRPC and some HTTP for peers, and HTTP for metrics.
-// It decides when each of them begins to serve, and how calls end when the member stops. listeners.go opens the ports.
 package endpoints
 
 import (

@@ -15,8 +15,9 @@
 //	[+]non_learner ok
 //	ok
 //
-// TLS is terminated before Split, by server/config/tlsconfig. An HTTP/2 connection with TLS may also come from a browser or a proxy, so its first
-// request determines whether it is gRPC. PrepareTLS prepares an http.Server for such connections.
+// TLS is terminated before Split, by server/config/tlsconfig. An HTTP/2 connection with TLS may also come from a
+// browser or a proxy, so its first request determines whether it is gRPC. PrepareTLS prepares an http.Server for such
+// connections.
 //
 // This package reads the state of the member through the interface State, so that it does not depend on the server.
 package httpapi

@@ -1,5 +1,6 @@
-// Package likeetcd makes a member behave like etcd where etcd is harder on its clients, for --like=etcd. A program whose tests pass on such a
-// member has met the behavior that it will meet in production. docs/compatibility.md marks the differences that are reproduced.
+// Package likeetcd makes a member behave like etcd where etcd is harder on its clients, for --like=etcd. A program
+// whose tests pass on such a member has met the behavior that it will meet in production. docs/compatibility.md marks
+// the differences that are reproduced.
 //
 // The package works at the edge of the member: it intercepts calls, and wraps the interfaces that package rpc and the
 // raft node call. Apply and the storage do not know about it. Without the flag, none of it is installed.

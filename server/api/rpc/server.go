@@ -79,8 +79,8 @@ func newService(deps Deps, opts Options) service {
 	return s
 }
 
-// NewServer returns the gRPC server with all services. Stop closes all streams. GracefulStop waits until the clients have
-// closed them. To close open watches, cancel Options.Leaving.
+// NewServer returns the gRPC server with all services. Stop closes all streams. GracefulStop waits until the clients
+// have closed them. To close open watches, cancel Options.Leaving.
 //
 // extra has the credentials, the handler for statistics, and interceptors that run after those of this package.
 // Its other fields are set from deps and opts.

@@ -19,7 +19,9 @@ func (u unlimited) ReadTxnWithin(ctx context.Context, r *pb.TxnRequest, _ int64)
 
 func (unlimited) RangeBytes(context.Context, *pb.RangeRequest) (int64, error) { return 0, nil }
 
-func (u unlimited) EncodedRange(ctx context.Context, r *pb.RangeRequest, _ int64, add func([]byte)) (*pb.RangeResponse, error) {
+func (u unlimited) EncodedRange(
+	ctx context.Context, r *pb.RangeRequest, _ int64, add func([]byte),
+) (*pb.RangeResponse, error) {
 	resp, err := u.Range(ctx, r)
 	if err != nil {
 		return nil, err

@@ -125,7 +125,8 @@ func AwaitApplied(ctx context.Context, through *transport.Transport, cluster *me
 			continue
 		}
 		asking.Go(func() {
-			for executor.AskFigures(ctx, through, m).Applied < index && routine.Sleep(ctx, proposal.RetryInterval) == nil {
+			for executor.AskFigures(ctx, through, m).Applied < index &&
+				routine.Sleep(ctx, proposal.RetryInterval) == nil {
 			}
 			cancel() // one member has applied the entry, so stop asking the others
 		})

@@ -295,7 +295,9 @@ func (b *Boot) checkMembership(c *membership.Cluster, log *wal.Recovered, applie
 // member: a founder or a new member applies the additions of other members before its own, and can stop in between.
 func (b *Boot) matchesLog(c *membership.Cluster, log *wal.Recovered, applied uint64) bool {
 	isSame := func(logged *membership.Cluster) bool {
-		return slices.EqualFunc(c.Members(), logged.Members(), func(a, b membership.Member) bool { return a.ID == b.ID })
+		return slices.EqualFunc(c.Members(), logged.Members(), func(a, b membership.Member) bool {
+			return a.ID == b.ID
+		})
 	}
 	// Either source can be wrong. The log alone has no URLs of the members at its start, so it may accept an addition that the cluster has refused.
 	// A snapshot file has the URLs, but may already contain changes after its index.

@@ -26,9 +26,10 @@
 //
 // # The first start
 //
-// If there is no log, Open founds a cluster or joins one. The founders are named by --initial-cluster, or found by server/cluster/discovery. Each
-// founder writes the same first entries, which add all founders as members. A member that joins asks the members in --initial-cluster
-// for the ID that belongs to its peer URLs, and begins with an empty log.
+// If there is no log, Open founds a cluster or joins one. The founders are named by --initial-cluster, or found by
+// server/cluster/discovery. Each founder writes the same first entries, which add all founders as members. A member
+// that joins asks the members in --initial-cluster for the ID that belongs to its peer URLs, and begins with an empty
+// log.
 //
 // # Directories of etcd 3.4
 //

@@ -97,7 +97,9 @@ func TestDamagedDatabaseOfEtcd34(t *testing.T) {
 func TestMigrateFromEtcd34(t *testing.T) {
 	dirs := ofEtcd34(t, "three")
 	for _, dir := range dirs {
-		if err := server.Migrate(t.Context(), migration.Options{DataDir: dir, Version: "3.5.0", Logger: zap.NewNop()}); err != nil {
+		if err := server.Migrate(t.Context(), migration.Options{
+			DataDir: dir, Version: "3.5.0", Logger: zap.NewNop(),
+		}); err != nil {
 			t.Fatal(err)
 		}
 		file, err := backend.OpenFile(t.Context(), filepath.Join(dir, "member", "snap", "db"))
@@ -145,7 +147,9 @@ func TestMigrationReplacesOldEntries(t *testing.T) {
 	if oldEntries() == 0 {
 		t.Fatal("etcd 3.4 has not written such entries")
 	}
-	if err := server.Migrate(t.Context(), migration.Options{DataDir: dirs[0], Version: "3.7.0", Logger: zap.NewNop()}); err != nil {
+	if err := server.Migrate(t.Context(), migration.Options{
+		DataDir: dirs[0], Version: "3.7.0", Logger: zap.NewNop(),
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if n := oldEntries(); n > 0 {

@@ -70,7 +70,9 @@ func (o *Opened) ForceNewCluster(known []membership.Member, logger *zap.Logger) 
 	for _, m := range members {
 		if m.ID != o.ID {
 			o.Gone = append(o.Gone, m.ID)
-			changes = append(changes, membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: m.ID}, Forced: true})
+			changes = append(changes, membership.Change{
+				Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: m.ID}, Forced: true,
+			})
 		}
 	}
 	if !alone {
@@ -96,7 +98,9 @@ func (o *Opened) moveTo(own membership.Member) (membership.Change, bool) {
 	if identity.Match(urls, own.PeerURLs) || isDefault && len(own.PeerURLs) > 0 || o.Config.IsAlias(own.PeerURLs) {
 		return membership.Change{}, false
 	}
-	return membership.Change{Type: raftpb.ConfChangeUpdateNode, Member: membership.Member{ID: own.ID, PeerURLs: urls}}, true
+	return membership.Change{
+		Type: raftpb.ConfChangeUpdateNode, Member: membership.Member{ID: own.ID, PeerURLs: urls},
+	}, true
 }
 
 // force truncates the log after the given index, appends the membership changes, and syncs the log. It also updates o.Recovered, which then

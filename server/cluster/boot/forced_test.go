@@ -52,7 +52,9 @@ func TestLastVoterIsRemovedInLog(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
 		c.Put("k", "v")
 		m := c.Member(0)
-		removal := membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: m.Server().ID()}}.ConfChange()
+		removal := membership.Change{
+			Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: m.Server().ID()},
+		}.ConfChange()
 		removal.Id = new(uint64(7)) // a call has proposed it
 		m.Stop()
 		commitChanges(t, m, removal)
@@ -72,7 +74,9 @@ func TestOldForcingIsNotRepeated(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
 		first := c.Member(0)
-		removal := membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: first.Server().ID()}}.ConfChange()
+		removal := membership.Change{
+			Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: first.Server().ID()},
+		}.ConfChange()
 		first.Stop()
 		commitChanges(t, first, removal)
 		first.Restart()
@@ -127,9 +131,13 @@ func TestOnlyTheLearnerSurvives(t *testing.T) {
 				var changes []*raftpb.ConfChange
 				for _, lost := range []*cluster.Member{c.Member(0), c.Member(1)} {
 					gone := membership.Member{ID: lost.Server().ID()}
-					changes = append(changes, membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: gone}.ConfChange())
+					changes = append(changes, membership.Change{
+						Type: raftpb.ConfChangeRemoveNode, Member: gone,
+					}.ConfChange())
 				}
-				changes = append(changes, membership.Change{Type: raftpb.ConfChangeAddNode, Member: own, Promote: true}.ConfChange())
+				changes = append(changes, membership.Change{
+					Type: raftpb.ConfChangeAddNode, Member: own, Promote: true,
+				}.ConfChange())
 				learner.Stop()
 				for _, lost := range slices.Clone(c.Members()) {
 					if lost != learner {

@@ -74,7 +74,9 @@ func (r *preflight) awaitMajority(ctx context.Context, cause error) error {
 // hasGoneOver reports whether most of the other voters, and at least two, belong to a forced cluster or have lost their data, too. The cluster of
 // this member can then never have a majority again.
 func (r *preflight) hasGoneOver(replies []reply, list []string) bool {
-	others := slices.DeleteFunc(slices.Clone(r.members), func(m membership.Member) bool { return m.IsLearner || m.ID == r.id })
+	others := slices.DeleteFunc(slices.Clone(r.members), func(m membership.Member) bool {
+		return m.IsLearner || m.ID == r.id
+	})
 	forced := map[uint64]uint64{} // the IDs in the forced cluster, by the voter whose address they have
 	for _, a := range replies {
 		isOther := slices.ContainsFunc(others, func(m membership.Member) bool { return m.ID == a.expected.ID })

@@ -38,7 +38,9 @@ func TestMembersInDatabaseAreCorrected(t *testing.T) {
 		gone := membership.Member{ID: left.Server().ID(), Name: left.Name, PeerURLs: []string{left.PeerURL()}}
 		c.RemoveMember(left)
 		m, other := c.Follower(), c.Leader()
-		promoted := membership.Member{ID: other.Server().ID(), Name: other.Name, PeerURLs: []string{other.PeerURL()}, IsLearner: true}
+		promoted := membership.Member{
+			ID: other.Server().ID(), Name: other.Name, PeerURLs: []string{other.PeerURL()}, IsLearner: true,
+		}
 		m.Stop()
 		err := backend.Edit(m.DatabaseFile(), []backend.Op{
 			{Bucket: schema.Members, Key: gone.Key(), Value: gone.Value()},
@@ -91,7 +93,9 @@ func TestRemovalInLogIsNoticed(t *testing.T) {
 func TestMembersOfReceivedDatabaseAreCorrected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	var ops []backend.Op
-	for _, m := range []membership.Member{{ID: 1, Name: "a", ClientURLs: []string{"http://a:1"}}, {ID: 2, IsLearner: true}, {ID: 3}, {ID: 4}} {
+	for _, m := range []membership.Member{
+		{ID: 1, Name: "a", ClientURLs: []string{"http://a:1"}}, {ID: 2, IsLearner: true}, {ID: 3}, {ID: 4},
+	} {
 		ops = append(ops, backend.Op{Bucket: schema.Members, Key: m.Key(), Value: m.Value()})
 	}
 	if err := backend.Edit(path, ops); err != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
-// replayedMembers computes the members of the cluster at a position in the log. It starts with the members at an earlier position, and applies the
-// log entries up to the wanted one. Like the running members, it refuses invalid changes.
+// replayedMembers computes the members of the cluster at a position in the log. It starts with the members at an
+// earlier position, and applies the log entries up to the wanted one. Like the running members, it refuses invalid
+// changes.
 //
 // It is a state machine that ignores everything except the membership and the version of the cluster, and keeps them in memory.
 type replayedMembers struct {
@@ -48,10 +49,14 @@ func membersOf(conf *raftpb.ConfState) (members []membership.Member) {
 // load adds the members and the version in a snapshot file of raft.
 func (m *replayedMembers) load(snap *snapfile.Snapshot) {
 	for _, s := range snap.Members {
-		m.put(membership.Member{ID: s.ID, Name: s.Name, PeerURLs: s.PeerURLs, ClientURLs: s.ClientURLs, IsLearner: s.IsLearner})
+		m.put(membership.Member{
+			ID: s.ID, Name: s.Name, PeerURLs: s.PeerURLs, ClientURLs: s.ClientURLs, IsLearner: s.IsLearner,
+		})
 	}
 	for _, id := range snap.Removed {
-		m.cluster.Apply(discard{}, membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: id}})
+		m.cluster.Apply(discard{}, membership.Change{
+			Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: id},
+		})
 	}
 	if snap.Version != "" {
 		m.cluster.SetVersion(discard{}, snap.Version)
@@ -84,7 +89,9 @@ func (m *replayedMembers) Apply(e raftnode.Entry) []raftnode.Result {
 	for _, c := range e.Commands {
 		if r := c.ClusterMemberAttrSet; r != nil {
 			a := r.GetMemberAttributes()
-			m.cluster.SetAttributes(discard{}, membership.Member{ID: r.Member_ID, Name: a.GetName(), ClientURLs: a.GetClientUrls()})
+			m.cluster.SetAttributes(discard{}, membership.Member{
+				ID: r.Member_ID, Name: a.GetName(), ClientURLs: a.GetClientUrls(),
+			})
 		}
 		if r := c.ClusterVersionSet; r != nil {
 			m.cluster.SetVersion(discard{}, r.Ver)
@@ -93,7 +100,9 @@ func (m *replayedMembers) Apply(e raftnode.Entry) []raftnode.Result {
 	return make([]raftnode.Result, len(e.Commands))
 }
 
-func (m *replayedMembers) ApplyConfChange(_, _ uint64, cc *raftpb.ConfChange, install func(accept bool) *raftpb.ConfState) raftnode.Result {
+func (m *replayedMembers) ApplyConfChange(
+	_, _ uint64, cc *raftpb.ConfChange, install func(accept bool) *raftpb.ConfState,
+) raftnode.Result {
 	change, err := membership.ParseChange(cc)
 	if err == nil {
 		err = m.check(change)

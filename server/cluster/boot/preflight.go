@@ -48,7 +48,7 @@ type preflight struct {
 	run      string              // random ID of this process
 	record   lineage.Record      // does not change once other machines can ask, because the answers read it
 	members  []membership.Member // according to the data directory, as far as it can be read
-	pending  []membership.Member // the same after all entries of the log, which may be committed without this member knowing it
+	pending  []membership.Member // the same after all entries of the log, which may be committed unknown to it
 	removed  []uint64            // the IDs that the cluster has removed, according to the data directory
 	lostLog  bool                // this member can no longer vote
 	asker    joining.Asker
@@ -198,7 +198,7 @@ type reply struct {
 	*peerpb.JoiningAnswer
 	url      string
 	inList   bool              // --join leads to the address
-	expected membership.Member // the member that has the address, according to the data directory; the zero value if there is none
+	expected membership.Member // who has the address, according to the data directory; may be the zero value
 }
 
 // askAround asks at the addresses of the known members, of the machines in --join, of the members that have called, and

@@ -44,7 +44,9 @@ func TestCopiedPodMayBeForced(t *testing.T) {
 	}}
 	r := &preflight{cfg: cfg, id: 1, clusterID: 7, run: "self", record: lineage.Record{Cluster: 7, Lineage: 7}}
 	for i, pod := range []string{"old-0", "old-1", "old-2"} {
-		r.members = append(r.members, membership.Member{ID: uint64(i + 1), PeerURLs: []string{"http://" + pod + ".old.shop.svc:2380"}})
+		r.members = append(r.members, membership.Member{
+			ID: uint64(i + 1), PeerURLs: []string{"http://" + pod + ".old.shop.svc:2380"},
+		})
 	}
 	r.pending = slices.Clone(r.members)
 	r.adoptPods()

@@ -1,4 +1,4 @@
-// Package integrity compares the histories of the members of a cluster.
+// Package integrity compares the histories of the members of a cluster, and decides whose data to believe.
 //
 // Members that have applied the same log have the same history, and therefore the same HashKV at every revision. A difference means that
 // data was corrupted, for example by a disk. In this example, the leader requests the hash up to revision 70 from all three members:
@@ -19,4 +19,7 @@
 // the state, which etcd's checks leave out.
 //
 // Hashing reads a consistent view of the database, a few pages at a time. It holds no lock that requests need.
+//
+// [ChooseWitnesses] selects the members to believe when the data of some is in doubt. The comparison asks it, and so do
+// a repair and a start without a database.
 package integrity

@@ -1,6 +1,3 @@
-// This part of the package decides whose data to believe when that of some members is in doubt. A rebuild, a start without a
-// database, the healer and the comparison of the members all ask it.
-
 package integrity
 
 import (

@@ -1,8 +1,8 @@
 // Package joining lets machines that are started with --join ask each other what they are, and decide which
 // cluster they belong to.
 //
-// Each of them asks the others: machines without data, which want to found or join a cluster (server/cluster/boot/newcomer.go), and members. For
-// example, m4 has no data, and m1 is a member:
+// Each of them asks the others: machines without data, which want to found or join a cluster
+// (server/cluster/boot/newcomer.go), and members. For example, m4 has no data, and m1 is a member:
 //
 //	m4  asks m1:2380       I am a machine without data; my process has the random ID K7Q…
 //	m1                     I am a member of cluster 5f1b…, which has a leader. Your connection comes from 10.0.0.4.

@@ -42,7 +42,9 @@ func LeavesBehind(a *peerpb.JoiningAnswer, list []string) bool {
 // KnowsMore reports whether an answer lists a voter that is not a voter in members. The asking member may then have missed a change of the voters.
 func KnowsMore(a *peerpb.JoiningAnswer, members []membership.Member) bool {
 	return slices.ContainsFunc(a.Members, func(listed *pb.Member) bool {
-		return !listed.IsLearner && !slices.ContainsFunc(members, func(m membership.Member) bool { return m.ID == listed.ID && !m.IsLearner })
+		return !listed.IsLearner && !slices.ContainsFunc(members, func(m membership.Member) bool {
+			return m.ID == listed.ID && !m.IsLearner
+		})
 	})
 }
 

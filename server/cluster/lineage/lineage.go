@@ -22,8 +22,8 @@
 // address or the word of one peer. tests/models/members.pml is a model of the four rules:
 //
 //  1. Only a member's own majority can remove it. "You were removed" from a peer only starts an inquiry
-//     (server/cluster/selfcheck/removal.go). A member that has lost its log also waits for such a majority before it sets its
-//     data aside (server/cluster/boot/give_up.go).
+//     (server/cluster/selfcheck/removal.go). A member that has lost its log also waits for such a majority before it
+//     sets its data aside (server/cluster/boot/give_up.go).
 //  2. Every call between members names the cluster and the member that it is meant for
 //     (raftnode/transport/addressee.go). So a machine that gets the address of a lost voter does not count as this
 //     voter.

@@ -19,14 +19,14 @@ type Options struct {
 	WALDir  string // empty: inside DataDir
 	// Version is the etcd version that will start from the directory, such as "3.7.0".
 	Version string
-	// Force drops entries at the end of the log that etcd cannot read, even if they may be committed. Without Force, the migration
-	// fails with ErrUncommitted.
+	// Force drops entries at the end of the log that etcd cannot read, even if they may be committed. Without Force,
+	// the migration fails with ErrUncommitted.
 	Force  bool
 	Logger *zap.Logger
 }
 
-// ErrUncommitted is returned if the log ends with entries that etcd cannot read, and this member cannot determine whether they are
-// committed.
+// ErrUncommitted is returned if the log ends with entries that etcd cannot read, and this member cannot determine
+// whether they are committed.
 var ErrUncommitted = errors.New(
 	"entries that etcd cannot read, and it is unknown whether a majority of the members has them")
 

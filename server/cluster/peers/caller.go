@@ -75,7 +75,9 @@ func unusable(ctx context.Context, err error) string {
 }
 
 // look returns the status of a member, after checking that it serves reads. It also returns ctx with a token that the member accepts.
-func (c *EtcdCaller) look(ctx context.Context, conn connection, m membership.Member) (context.Context, *pb.StatusResponse, error) {
+func (c *EtcdCaller) look(
+	ctx context.Context, conn connection, m membership.Member,
+) (context.Context, *pb.StatusResponse, error) {
 	token, err := c.Token(ctx, "")
 	if err != nil {
 		return nil, nil, err

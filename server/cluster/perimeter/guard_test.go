@@ -45,7 +45,8 @@ func start(t testing.TB, flags ...string) *site {
 	core, logs := observer.New(zap.InfoLevel)
 	s := &site{t: t, logs: logs, names: map[string]string{"m1": m1, "m2": m2, "m3": "2001:db8::3"}}
 	s.Guard = New(Config{
-		Settings: settings, Cluster: membership.New(1, 0), HasUsers: func() bool { return s.hasUsers }, Lookup: s.lookup,
+		Settings: settings, Cluster: membership.New(1, 0), HasUsers: func() bool { return s.hasUsers },
+		Lookup: s.lookup,
 		Logger: zap.New(core),
 	})
 	var running sync.WaitGroup

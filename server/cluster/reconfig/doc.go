@@ -1,5 +1,5 @@
-// Package reconfig proposes changes to the list that package membership stores, and transfers leadership. It also publishes the information
-// that members need about each other.
+// Package reconfig proposes changes to the list that package membership stores, and transfers leadership. It also
+// publishes the information that members need about each other.
 //
 // An operator adds the member m4 as a learner, and later promotes it:
 //

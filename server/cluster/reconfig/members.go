@@ -105,7 +105,9 @@ func (m Changer) remove(ctx context.Context, term, id uint64, byCluster bool) er
 	if err := m.strictRemove(ctx, id); err != nil {
 		return err
 	}
-	return m.change(ctx, term, membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: id}, ByCluster: byCluster})
+	return m.change(ctx, term, membership.Change{
+		Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: id}, ByCluster: byCluster,
+	})
 }
 
 func (m Changer) Update(ctx context.Context, id uint64, peerURLs []string) ([]*pb.Member, error) {
@@ -158,9 +160,8 @@ func (m Changer) promote(ctx context.Context, term, id uint64) (*pb.MemberPromot
 			return nil, membership.ErrNotEnoughStarted
 		}
 	}
-	err = m.change(ctx, term, membership.Change{Type: raftpb.ConfChangeAddNode, Promote: true, Member: membership.Member{
-		ID: id, PeerURLs: learner.PeerURLs, Name: learner.Name, ClientURLs: learner.ClientURLs,
-	}})
+	voter := membership.Member{ID: id, PeerURLs: learner.PeerURLs, Name: learner.Name, ClientURLs: learner.ClientURLs}
+	err = m.change(ctx, term, membership.Change{Type: raftpb.ConfChangeAddNode, Promote: true, Member: voter})
 	return &pb.MemberPromoteResponse{Members: m.Members()}, err
 }
 

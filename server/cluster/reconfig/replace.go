@@ -52,7 +52,8 @@ func (m Changer) Replace(ctx context.Context, old, next uint64) (removed bool, e
 	}
 	if next != 0 {
 		err := retry(ctx, func() error { _, err := m.promoteIn(ctx, term, next); return err })
-		if err != nil && !errors.Is(err, membership.ErrNotLearner) { // the learner may have promoted itself after a readmission
+		// The learner may have promoted itself after a readmission.
+		if err != nil && !errors.Is(err, membership.ErrNotLearner) {
 			return old != 0, outdated(err)
 		}
 	}

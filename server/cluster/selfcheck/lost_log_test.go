@@ -30,7 +30,8 @@ func clusterOf(t *testing.T, members ...membership.Member) *membership.Cluster {
 // A joining member that runs etcd or an earlier version publishes itself without a position, and before it has received its first state. If
 // it is stopped at this moment, its log is empty although nothing was lost, so it must be accepted.
 func TestStoppedDuringFirstStateTransfer(t *testing.T) {
-	c := clusterOf(t, membership.Member{ID: 1, ClientURLs: []string{"http://a"}}, membership.Member{ID: 2, ClientURLs: []string{"http://b"}, IsLearner: true},
+	c := clusterOf(t, membership.Member{ID: 1, ClientURLs: []string{"http://a"}},
+		membership.Member{ID: 2, ClientURLs: []string{"http://b"}, IsLearner: true},
 		membership.Member{ID: 3, ClientURLs: []string{"http://c"}, IsLearner: true, LogTerm: 5, LogIndex: 9})
 	others := New(Config{Cluster: c})
 	for id, want := range map[uint64]raftnode.Position{1: publishedByOthers, 2: {}, 3: {Term: 5, Index: 9}} {

@@ -32,7 +32,7 @@ type Config struct {
 	Founds           bool                // see boot.Opened.Founds
 	RebuildFromPeers bool                // --rebuild-from-peers: a member that has lost its log rejoins as a new member
 	PeerURLs         []string            // --initial-advertise-peer-urls
-	Contacts         []membership.Member // the peers, from the member list; if there is none yet, from the flags or from discovery
+	Contacts         []membership.Member // the peers: from the member list, or else from the flags or discovery
 	Cluster          *membership.Cluster
 	Logger           *zap.Logger
 	ElectionTimeout  time.Duration

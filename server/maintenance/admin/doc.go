@@ -1,5 +1,5 @@
-// Package admin implements the gRPC service with which operators observe and control the maintenance of the cluster. etcd has no
-// such service.
+// Package admin implements the gRPC service with which operators observe and control the maintenance of the cluster.
+// etcd has no such service.
 //
 // A client can send each request to any member. To defragment the cluster on demand, it calls
 //

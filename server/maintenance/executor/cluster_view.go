@@ -129,7 +129,9 @@ func (v *clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 // askEtcd returns the figures of a member that runs etcd, as far as etcd provides them. The calls may need
 // a token of the user root, and creating one may add an entry to the log, so usually only the leader asks. During a
 // NOSPACE alarm, every member does, because the advice depends on the fullest file.
-func (v *clusterView) askEtcd(ctx context.Context, m membership.Member, version string, lead uint64) *schedulepb.Figures {
+func (v *clusterView) askEtcd(
+	ctx context.Context, m membership.Member, version string, lead uint64,
+) *schedulepb.Figures {
 	var obstacle string
 	if _, etcd := v.peers.EtcdVersion(lead); etcd {
 		obstacle = "runs etcd " + version +

@@ -1,4 +1,5 @@
-// Package executor executes on one member the tasks that package maintenance plans, and collects the figures for the plans.
+// Package executor executes on one member the tasks that package maintenance plans, and collects the figures for the
+// plans.
 //
 // As an example, m1 leads, and the database of m2 is half empty:
 //
@@ -8,8 +9,8 @@
 //	workers           on m2, defragment the database and report through the log
 //	coordinator       on m1, opens the next task
 //
-// Every [Maintainer] has all of these parts. The agent always runs; the coordinator, the compactor and the integrity checker act only while
-// their member leads.
+// Every [Executor] has all of these parts. The agent always runs; the coordinator, the compactor and the integrity
+// checker act only while their member leads.
 //
 // While the log must be plain (see package proposal), it cannot contain the schedule. The leader then keeps a schedule in memory, and
 // calls the other members directly. See plainSchedule.

@@ -53,10 +53,10 @@ type memberFigures struct {
 	space      *quota.DiskSpace
 	account    func() *schedulepb.Account
 	fitsIn     func() time.Duration
-	retentions func() []int64                   // see Maintainer.enoughRetentions
+	retentions func() []int64                   // see Executor.enoughRetentions
 	forecast   atomic.Pointer[forecast.Warning] // nil if there is none
 	writesWait func() bool                      // see Member.WritesWait
-	waitsFor   func() string                    // see Maintainer.WritesWaitFor
+	waitsFor   func() string                    // see Executor.WritesWaitFor
 	logStall   func() error                     // see Member.LogStall
 	stalledFor func() time.Duration             // see Member.LogStalledFor
 	logSync    func() time.Duration             // see Member.LogSync

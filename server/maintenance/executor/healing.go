@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 )
 
-// healed implements healing.Cluster.
+// healed implements repair.Cluster.
 type healed struct{ *Executor }
 
 func (m *Executor) heal(ctx context.Context) { m.member.Healer.Run(ctx, healed{m}) }

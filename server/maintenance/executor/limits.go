@@ -58,7 +58,7 @@ func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*up
 	}
 	limit, ok := value.(*schedulepb.Limit)
 	if !ok {
-		return nil, fmt.Errorf("maintainer: apply returned a %T, want a limit", value)
+		return nil, fmt.Errorf("executor: apply returned a %T, want a limit", value)
 	}
 	return &upkeeppb.SetLimitResponse{Limit: limit}, nil
 }

@@ -77,7 +77,10 @@ func newTestMember(t *testing.T) *testMember {
 // add adds a member. If name is not empty, the member has also been started and has published that name.
 func (m *testMember) add(t *testing.T, id uint64, name string) {
 	t.Helper()
-	change := membership.Change{Type: raftpb.ConfChangeAddNode, Member: membership.Member{ID: id, Name: name, PeerURLs: []string{"http://" + name + ":2380"}}}
+	change := membership.Change{
+		Type:   raftpb.ConfChangeAddNode,
+		Member: membership.Member{ID: id, Name: name, PeerURLs: []string{"http://" + name + ":2380"}},
+	}
 	if name != "" {
 		change.Member.ClientURLs = []string{"http://" + name + ":2379"}
 	}

@@ -18,7 +18,7 @@ import (
 // scratchName is the name of the directory, inside the data directory, in which backups are restored to verify them.
 const scratchName = "backup.scratch"
 
-// Open returns the Maintainer of a member. It starts the agent, which executes the tasks that the schedule has for this
+// Open returns the Executor of a member. It starts the agent, which executes the tasks that the schedule has for this
 // member.
 func Open(of Member) *Executor {
 	of.Settings = cmp.Or(of.Settings, RoomSettings(of.Config))

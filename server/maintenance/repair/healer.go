@@ -1,27 +1,3 @@
-// Package repair decides what a running member does while its database is damaged. The backend knows whether it is:
-// any read may find damage, and so may a comparison of the members.
-//
-//	another member may serve       withdraw: refuse clients, and hand over leadership, but keep voting
-//	there is no other member       start again, if the log is complete and can rebuild the database
-//	otherwise                      serve what is intact; requests that meet the damage fail
-//
-// If the flags allow it, the member also rebuilds its database from a sound one, as a maintenance task. It never raises
-// CORRUPT, because damage that is known reaches no client, and the alarm would stop the other members.
-//
-// A member that a majority has outvoted, and that does not rebuild itself, gets the CORRUPT alarm instead. It withdraws
-// for as long as this alarm lasts. Its database does not count as damaged, because the majority may be wrong: the
-// member can still start, be compared, and be the source of a rebuild. An alarm that a client raises has no such effect
-// on a member whose data is confirmed.
-//
-// A member that cannot apply an entry or commit has to stop instead; see lifetime.Watchdog.
-//
-// A member that has withdrawn fails /health and /readyz, sends no snapshots, takes no backups, and takes no part in
-// comparisons. It still answers calls for its status and for maintenance. If it serves what is intact instead, a write
-// takes effect even if its response meets the damage, and for watchers a damaged revision counts as compacted.
-//
-// Damage outlasts restarts and offline defragmentations. The member checks its file again every minute, or less often
-// if that would take more than a tenth of its time, and serves again if the cause is gone. Package
-// backend/internal/trust says which findings can end in this way, and what is checked when.
 package repair
 
 import (

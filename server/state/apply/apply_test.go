@@ -264,7 +264,9 @@ func TestConfChangeWhenRaftHasFailed(t *testing.T) {
 	db := filepath.Join(t.TempDir(), "db")
 	m := newMachine(t, db)
 	m.addMember(t)
-	change := membership.Change{Type: raftpb.ConfChangeAddNode, Member: membership.Member{ID: 2, PeerURLs: []string{"http://127.0.0.2:2380"}}}
+	change := membership.Change{
+		Type: raftpb.ConfChangeAddNode, Member: membership.Member{ID: 2, PeerURLs: []string{"http://127.0.0.2:2380"}},
+	}
 	result := m.ApplyConfChange(m.index+1, 1, change.ConfChange(), func(bool) *raftpb.ConfState { return nil })
 	if !errors.As(result.Err, new(*raftnode.FatalError)) {
 		t.Errorf("got %v, want a FatalError", result.Err)

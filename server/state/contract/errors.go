@@ -122,8 +122,10 @@ func clusterErrors() []wireError {
 		{sentinel: membership.ErrNotLearner, code: codes.FailedPrecondition, text: "can only promote a learner member"},
 		{sentinel: membership.ErrLearnerNotReady, code: codes.FailedPrecondition,
 			text: "can only promote a learner member which is in sync with leader"},
-		{sentinel: membership.ErrTooManyLearners, code: codes.FailedPrecondition, text: "too many learner members in cluster"},
-		{sentinel: membership.ErrLastVoter, code: codes.FailedPrecondition, text: membership.ErrLastVoter.Error()}, // etcd crashes instead
+		{sentinel: membership.ErrTooManyLearners, code: codes.FailedPrecondition,
+			text: "too many learner members in cluster"},
+		{sentinel: membership.ErrLastVoter, code: codes.FailedPrecondition,
+			text: membership.ErrLastVoter.Error()}, // etcd crashes instead
 		{sentinel: raftnode.ErrLastVoter, code: codes.FailedPrecondition, text: membership.ErrLastVoter.Error()},
 		{sentinel: membership.ErrUnhealthy, code: codes.Unavailable, text: "unhealthy cluster"},
 		{sentinel: ErrLearner, code: codes.FailedPrecondition, text: "rpc not supported for learner"},

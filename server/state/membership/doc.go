@@ -1,4 +1,5 @@
-// Package membership stores the replicated list of members and the cluster version; package reconfig proposes changes to them.
+// Package membership stores the replicated list of members and the cluster version; package reconfig proposes changes
+// to them.
 //
 // A membership change is a raft configuration change whose context contains the member as JSON. When it is applied,
 // [Cluster.Check] decides whether it is valid, based on replicated state only. Then raft switches its configuration, and

@@ -37,7 +37,8 @@ func TestEncodingsOfPasswords(t *testing.T) {
 }
 
 func TestValuesStayAsWritten(t *testing.T) {
-	users, err := readText(t, "---\n"+withRoot+"no:\n  Password-File: utf16\n  read: [007, 1.10, on, '']\n  write:\n---\n")
+	users, err := readText(t,
+		"---\n"+withRoot+"no:\n  Password-File: utf16\n  read: [007, 1.10, on, '']\n  write:\n---\n")
 	if u := users["no"]; err != nil || u.password != "pw" || strings.Join(u.Read, ",") != "007,1.10,on," || u.Write != nil {
 		t.Errorf("%+v, %v", users, err)
 	}

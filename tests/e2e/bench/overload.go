@@ -12,8 +12,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/support/overload"
 )
 
-// overload runs the scenarios of tests/support/overload once for each server, each on a new cluster, and shows both outcomes in
-// one table.
+// overload runs the scenarios of tests/support/overload once for each server, each on a new cluster, and shows both
+// outcomes in one table.
 func (b *bench) overload(ctx context.Context) error {
 	size := overload.Full
 	size.Keys = int(int64(size.Keys) * b.memberBytes / size.MemoryBytes)

@@ -67,7 +67,8 @@ func TestTypesOfNode(t *testing.T) {
 
 // TestTypesOfScenes checks the modules of the scenes and the console that are marked with @ts-check.
 func TestTypesOfScenes(t *testing.T) {
-	checkTypes(t, filepath.Join(root, "server", "api", "console", "page"), typeScript(t, "--allowJs", "--target", "es2023",
+	page := filepath.Join(root, "server", "api", "console", "page")
+	checkTypes(t, page, typeScript(t, "--allowJs", "--target", "es2023",
 		"--module", "preserve", "scenes/main.js", "views/file.js", "home.js", "unloaded.js")...)
 }
 

@@ -113,20 +113,20 @@ func TestLayers(t *testing.T) {
 
 func TestImportsAgainstTheLayersAreFound(t *testing.T) {
 	graph := importGraph{
-		"backend":             {"internal/new", "harness/fleet"},
-		"harness/new":         {"server", "cmd/upkeep/local"},
-		"mvcc":                {"backend/new", "raftnode"},
-		"raftnode":            {"internal/vfs", "mvcc/index"},
-		"server":              {"server/internal/new"},
-		"server/state/apply":  {"server/internal/new"},
-		"server/internal/new": {"mvcc", "server/api/rpc"},
+		"backend":            {"internal/new", "harness/fleet"},
+		"harness/new":        {"server", "cmd/upkeep/local"},
+		"mvcc":               {"backend/new", "raftnode"},
+		"raftnode":           {"internal/vfs", "mvcc/index"},
+		"server":             {"server/new"},
+		"server/state/apply": {"server/new"},
+		"server/new":         {"mvcc", "server/api/rpc"},
 	}
 	want := []string{
 		"backend → harness/fleet",
 		"harness/new → cmd/upkeep/local",
 		"mvcc → raftnode",
 		"raftnode → mvcc/index",
-		"server/state/apply → server/internal/new → server/api/rpc",
+		"server/state/apply → server/new → server/api/rpc",
 	}
 	if got := graph.violations(); !slices.Equal(got, want) {
 		t.Errorf("found %q, want %q", got, want)

@@ -39,5 +39,6 @@ func Keep(t testing.TB, h *History, report *Report) {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	pkg, _ := os.Getwd() // tests run in the directory of their package
 	t.Errorf("%v\nhistory, faults and picture: %s\nrepeat the test with the same faults: UPKEEP_TEST_SEED=%d go test %s -run '^%s$'\n"+
-		"repeat only the check: UPKEEP_HISTORY=%s go test ./tests/support/linearizability -run '^TestHistory$'", report, dir, h.Seed, pkg, test, dir)
+		"repeat only the check: UPKEEP_HISTORY=%s go test ./tests/support/linearizability -run '^TestHistory$'",
+		report, dir, h.Seed, pkg, test, dir)
 }

@@ -66,7 +66,8 @@ func TestLength(t *testing.T) {
 		{name: "TestSoak", seconds: "1m", said: `UPKEEP_TEST_SECONDS is "1m", which is not a number of seconds`},
 		{name: "TestSoak", seconds: "-1", said: `UPKEEP_TEST_SECONDS is "-1", which is not a number of seconds`},
 		{name: "TestSoak", seconds: "NaN", said: `UPKEEP_TEST_SECONDS is "NaN", which is not a number of seconds`},
-		{name: "TestElse", said: "longrun: TestElse has no share of the time: add it to parts in tests/support/longrun"},
+		{name: "TestElse",
+			said: "longrun: TestElse has no share of the time: add it to parts in tests/support/longrun"},
 	} {
 		t.Run(c.name+" "+c.seconds, func(t *testing.T) {
 			t.Setenv("UPKEEP_TEST_SECONDS", c.seconds)

@@ -10,8 +10,8 @@
 // A run is a function of the seed, the source code, the version of Go and the kind of processor. Any change to the code can lead a seed to another
 // run. So a seed is not a regression test: write a test that takes the steps which [Shrink] has left.
 //
-// A goroutine is switched only when it blocks or takes a lock (see tests/support/simlock), so a replay cannot find a data
-// race. The same simulation also runs with the ordinary runtime and the race detector.
+// A goroutine is switched only when it blocks or takes a lock (see tests/support/simlock), so a replay cannot find a
+// data race. The same simulation also runs with the ordinary runtime and the race detector.
 //
 // # The result of a search
 //

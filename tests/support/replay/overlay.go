@@ -110,6 +110,7 @@ func overlayFlags(dir string) (flags []string) {
 }
 
 func misfit(goroot, cause string) error {
-	return fmt.Errorf("the edits for exact replay do not fit the Go in %s: %s. Use the version in go.mod, or adapt tests/support/replay/overlay.go",
+	return fmt.Errorf("the edits for exact replay do not fit the Go in %s: %s. "+
+		"Use the version in go.mod, or adapt tests/support/replay/overlay.go",
 		goroot, cause)
 }

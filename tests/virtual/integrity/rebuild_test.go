@@ -212,7 +212,8 @@ func TestRebuildRefusals(t *testing.T) {
 		c.WaitApplied()
 		m, sound := c.Follower(), c.Leader()
 		diverge(m, "precious")
-		if _, err := m.Server().Rebuild(t.Context(), repair.Options{}); err == nil || !strings.Contains(err.Error(), "majority") {
+		if _, err := m.Server().Rebuild(t.Context(), repair.Options{}); err == nil ||
+			!strings.Contains(err.Error(), "majority") {
 			t.Errorf("rebuild of one of two members that differ: %v", err)
 		}
 		if _, err := m.Server().Rebuild(t.Context(), repair.Options{From: m.Server().ID()}); err == nil {

@@ -69,7 +69,8 @@ func TestReplacedDatabaseFitsModel(t *testing.T) {
 		backup := filepath.Join(t.TempDir(), "backup.db")
 		m.Snapshot(backup)
 		put(2)
-		if _, err := m.Server().RestoreOnline(t.Context(), restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
+		if _, err := m.Server().RestoreOnline(t.Context(),
+			restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
 			t.Fatal(err)
 		}
 		m.Kill()

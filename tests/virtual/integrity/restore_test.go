@@ -62,7 +62,8 @@ func TestOnlineRestore(t *testing.T) {
 		time.Sleep(time.Second)
 
 		m := c.Follower()
-		result, err := m.Server().RestoreOnline(t.Context(), restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)})
+		options := restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}
+		result, err := m.Server().RestoreOnline(t.Context(), options)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +170,8 @@ func TestOnlineRestoreRefusals(t *testing.T) {
 				t.Errorf("%+v: %v, want %q", o, err, want)
 			}
 		}
-		refused(restore.Options{Snapshot: backup, Confirm: "deadbeef"}, "the hash given is deadbeef, but that of the snapshot is "+right)
+		refused(restore.Options{Snapshot: backup, Confirm: "deadbeef"},
+			"the hash given is deadbeef, but that of the snapshot is "+right)
 		refused(restore.Options{Snapshot: backup}, "confirm the restore")
 		refused(restore.Options{Snapshot: cut, Confirm: right}, "expected sha256")
 		refused(restore.Options{Snapshot: backup, Confirm: right, ToRevision: 4711}, "4711")
@@ -224,7 +226,8 @@ func TestOnlineRestoreWithKills(t *testing.T) {
 				c.Put("k2", "goes on")
 				sameHashes(t, c)
 				c.Leader()
-				if _, err := c.Leader().Server().RestoreOnline(t.Context(), restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}); err != nil {
+				options := restore.Options{Snapshot: backup, Confirm: hashOf(t, backup)}
+				if _, err := c.Leader().Server().RestoreOnline(t.Context(), options); err != nil {
 					t.Fatal(err)
 				}
 				sameHashes(t, c)
@@ -247,7 +250,7 @@ func TestOnlineRestoreIsInTheSchedule(t *testing.T) {
 		c.WaitApplied()
 		var phases []string
 		s := c.Follower().Server()
-		result, err := s.RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
+		report := func(phase string, _, _ int64) {
 			waits := strings.HasPrefix(phase, "wait: ") // the restore may first have to wait for a comparison of the members
 			if !waits && (len(phases) == 0 || phases[len(phases)-1] != phase) {
 				phases = append(phases, phase)
@@ -255,7 +258,8 @@ func TestOnlineRestoreIsInTheSchedule(t *testing.T) {
 			if open := s.Maintenance().Open; phase == "commit" && (open == nil || open.Kind != schedulepb.Kind_RESTORE) {
 				t.Errorf("the open task during the restore is %v", open)
 			}
-		}})
+		}
+		result, err := s.RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: report})
 		if err != nil || result.Before != before {
 			t.Fatalf("%+v, %v", result, err)
 		}
@@ -336,13 +340,14 @@ func TestOnlineRestoreRefusedByApply(t *testing.T) {
 		c.WaitApplied()
 		time.Sleep(5 * time.Second) // until then, the cluster adds no member
 		m := c.Follower()
-		_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
+		report := func(phase string, _, _ int64) {
 			if phase == "commit" {
 				if _, err := c.Client().MemberAddAsLearner(t.Context(), []string{"http://new:2380"}); err != nil {
 					t.Error(err)
 				}
 			}
-		}})
+		}
+		_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: report})
 		if err == nil || !strings.Contains(err.Error(), "the members have changed") {
 			t.Errorf("the restore returned %v", err)
 		}
@@ -410,7 +415,7 @@ func TestOnlineRestoreNotInTheLog(t *testing.T) {
 				}
 				var failed time.Time
 				repaired := make(chan struct{})
-				_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
+				report := func(phase string, _, _ int64) {
 					if phase != "commit" {
 						return
 					}
@@ -423,7 +428,8 @@ func TestOnlineRestoreNotInTheLog(t *testing.T) {
 							test.repair(c, m)
 						}
 					}()
-				}})
+				}
+				_, err := m.Server().RestoreOnline(t.Context(), restore.Options{ToRevision: at, Report: report})
 				took := time.Since(failed)
 				if err == nil || !strings.Contains(err.Error(), "nothing was restored: ") || !strings.Contains(err.Error(), test.want) || took > test.within {
 					t.Errorf("after %v: %v, want %q within %v", took, err, test.want, test.within)

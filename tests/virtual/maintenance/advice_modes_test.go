@@ -75,7 +75,9 @@ func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 		"no revisions":   {retention: autocompact.Retention{Mode: autocompact.CompactRevision}},
 		"a day":          {retention: autocompact.Retention{Mode: autocompact.CompactPeriodic, Period: 24 * time.Hour}},
 		"many revisions": {retention: autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 1000}},
-		"a minimum":      {autocompact.Retention{Mode: autocompact.CompactPeriodic, Period: 24 * time.Hour}, 5 * time.Hour},
+		"a minimum": {autocompact.Retention{
+			Mode: autocompact.CompactPeriodic, Period: 24 * time.Hour,
+		}, 5 * time.Hour},
 	} {
 		if virtual.RaceDetector && name != "a day" {
 			continue

@@ -15,6 +15,6 @@
 // Writes at the end of the log that were never acknowledged are not compared. The next election decides which of them
 // are committed.
 //
-// Tests with etcd 3.4 are skipped unless `make bin/peer/etcd-3.4` was run. Package server/cluster/boot has tests that always run; they use
-// directories that TestRecordEtcd34 has recorded.
+// Tests with etcd 3.4 are skipped unless `make bin/peer/etcd-3.4` was run. Package server/cluster/boot has tests that
+// always run; they use directories that TestRecordEtcd34 has recorded.
 package adoption

@@ -27,7 +27,9 @@ func TestWrongMembersInDatabase(t *testing.T) {
 				t.Fatal(err)
 			}
 			m.Stop()
-			own := membership.Member{ID: list.Members[0].ID, Name: m.Name, PeerURLs: list.Members[0].PeerURLs, IsLearner: true}
+			own := membership.Member{
+				ID: list.Members[0].ID, Name: m.Name, PeerURLs: list.Members[0].PeerURLs, IsLearner: true,
+			}
 			gone := membership.Member{ID: 0x77, Name: "gone", PeerURLs: []string{"http://gone:2380"}}
 			update(t, m.DataDir, func(tx *bolt.Tx) error {
 				for _, wrong := range []membership.Member{own, gone} {

@@ -21,8 +21,9 @@ import (
 
 var record = flag.Bool("record", false, "record the directories of etcd 3.4 in server/cluster/boot/testdata anew")
 
-// TestRecordEtcd34 records data directories of etcd 3.4 for the tests of server/cluster/boot, and the contents of these directories according to
-// etcd. The members have the same names and peer URLs as those of package cluster. After `make bin/peer/etcd-3.4`, run
+// TestRecordEtcd34 records data directories of etcd 3.4 for the tests of server/cluster/boot, and the contents of these
+// directories according to etcd. The members have the same names and peer URLs as those of package cluster. After `make
+// bin/peer/etcd-3.4`, run
 //
 //	go test ./tests/e2e/interop/adoption -run TestRecordEtcd34 -record
 func TestRecordEtcd34(t *testing.T) {

@@ -6,7 +6,8 @@ import (
 	"os"
 )
 
-// InUseError means that an address is in use. It contains the process that uses the address, if that could be determined.
+// InUseError means that an address is in use. It contains the process that uses the address, if that could be
+// determined.
 type InUseError struct {
 	Port    int
 	PID     int    // 0 if unknown, for example because it belongs to another user

@@ -1,6 +1,7 @@
-// Package etcdsource locates the source files of etcd and of its libraries, in the reference version. Labs and the manual name such files:
+// Package etcdsource locates the source files of etcd and of its libraries, in the reference version. Labs and the
+// manual name such files:
 //
-//	f, ok := upstream.Find("server/storage/mvcc/index.go")
+//	f, ok := etcdsource.Find("server/storage/mvcc/index.go")
 //	f.URL()    // https://github.com/etcd-io/etcd/blob/v3.7.5/server/storage/mvcc/index.go
 //	f.Module() // go.etcd.io/etcd/server/v3@v3.7.5
 //	f.Path     // storage/mvcc/index.go

@@ -1,5 +1,5 @@
-// Package memberfiles reads and copies the files of real members. It skips the unused parts of log segments, which are most of a data
-// directory in a test.
+// Package memberfiles reads and copies the files of real members. It skips the unused parts of log segments, which are
+// most of a data directory in a test.
 package memberfiles
 
 import (

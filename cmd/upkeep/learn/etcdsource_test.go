@@ -17,7 +17,8 @@ import (
 func TestUpstreamVersions(t *testing.T) {
 	required := readFile(t, filepath.Join(proc.Root(t), "tests", "e2e", "interop", "peer", "v37", "go.mod"))
 	for _, name := range []string{"server/", "etcdutl/", "go.etcd.io/raft/v3/", "go.etcd.io/bbolt/"} {
-		if f, _ := etcdsource.Find(name); !regexp.MustCompile(strings.Replace(f.Module(), "@", " ", 1) + `\s`).MatchString(required) {
+		f, _ := etcdsource.Find(name)
+		if !regexp.MustCompile(strings.Replace(f.Module(), "@", " ", 1) + `\s`).MatchString(required) {
 			t.Errorf("the tests do not use %s; update package upstream, and the links in the manual", f.Module())
 		}
 	}

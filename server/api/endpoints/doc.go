@@ -1,4 +1,6 @@
-// This part of the package opens the ports of a member, and adds TLS to them.
+// Package endpoints opens the ports of a member, and runs the servers on them: gRPC and HTTP for clients, gRPC and some
+// HTTP for peers, and HTTP for metrics. [Servers] decides when each of them begins to serve, and how calls end when the
+// member stops.
 //
 // A member with
 //
@@ -16,5 +18,4 @@
 // process.
 //
 // Each port serves gRPC and HTTP. Listeners provides a separate listener for each of the two.
-
 package endpoints

@@ -113,7 +113,7 @@ type Observer struct {
 
 // Executor maintains one member and, while that member leads, plans the maintenance of the cluster.
 type Executor struct {
-	member *Member // only the Maintainer has all parts; it gives each of its own parts those that it uses
+	member *Member // only the Executor has all parts; it gives each of its own parts those that it uses
 
 	schedule    replicatedSchedule
 	alarms      alarms
