@@ -3,6 +3,7 @@ package advice
 import (
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/quota/room"
 )
 
@@ -77,7 +78,7 @@ func (s Situation) causeText() string {
 	if (s.cause() == retainedHistory || s.cause() == expiredHistory) && !s.Retention.Enabled() {
 		name = "history fills the database, because no retention compacts it"
 	}
-	a, size := s.Account, room.SizeText
+	a, size := s.Account, bytesize.Text
 	data := size(a.Data) + " of data"
 	if largest, _ := s.largestContent(); largest == leases {
 		data = fmt.Sprintf("%s of leases, %s of other data", size(a.Leases), size(a.Data-a.Leases))

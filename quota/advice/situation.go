@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota/room"
@@ -38,9 +39,9 @@ func (s Situation) AtLimit() Situation {
 // LimitText names the limit of the file.
 func (s Situation) LimitText() string {
 	if s.OnDisk() {
-		return "the " + room.SizeText(s.Disk) + " that its disk holds"
+		return "the " + bytesize.Text(s.Disk) + " that its disk holds"
 	}
-	return "its quota of " + room.SizeText(s.Quota)
+	return "its quota of " + bytesize.Text(s.Quota)
 }
 
 // Limits are the bounds that the members put on a new quota or retention.

@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dustin/go-humanize"
-
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/quota/room"
@@ -66,7 +65,7 @@ func (a Alarm) Advise() Advice {
 		add(again, "the cluster recovers automatically; "+cmdline.Ctl("maintenance plan")+" shows the steps")
 	case v.State == room.Full && v.Step == room.DeleteKeys && r.quota == 0:
 		add(again, fmt.Sprintf("%s, and look at the status again. Even without its history, %s needs about %s. %s",
-			a.deletion(), a.Name, room.SizeText(v.Size), a.noLargerLimit()))
+			a.deletion(), a.Name, bytesize.Text(v.Size), a.noLargerLimit()))
 		return Advice{Text: strings.Join(lines, "\n")}
 	case a.recovers() && !a.Paused && a.FitsIn > 0:
 		remedy = a.reliefSteps(r, first)
@@ -129,7 +128,7 @@ func (s Situation) Warning() string {
 	packed, grows := s.Packed[room.Defragment], s.MoreData+s.MoreHistory > 0
 	if !grows && s.File-s.Account.GetFree()-packed > s.File/5 && !room.Crowded(packed, s.Quota) {
 		return "Much of its file is unused space inside pages: defragment it with " + cmdline.Ctl("defrag --cluster") +
-			", which leaves about " + room.SizeText(packed)
+			", which leaves about " + bytesize.Text(packed)
 	}
 	r := s.relieve()
 	p := s.prevent(r)
@@ -182,7 +181,7 @@ func (a Alarm) reliefText(r relief, first room.Change) string {
 	}
 	text := stepsText(steps) + ". This gives up " + loss
 	if a.copies(r) && !a.Uncounted && r.retention == 0 {
-		text += ", and leaves a file of about " + room.SizeText(a.sizeAfter(r))
+		text += ", and leaves a file of about " + bytesize.Text(a.sizeAfter(r))
 	}
 	if first.Recover {
 		text += ". With automatic recovery, the others do not wait for a member that is down"
@@ -227,13 +226,13 @@ func (s Situation) preventionText(steps []string, p prevention) string {
 	if p.Recover && s.shortens() {
 		say("Near the quota, this gives up the history that is older than %s", room.TimeText(s.MinRetention))
 	}
-	rate, kept := humanize.IBytes(uint64(max(s.rate(), 1)))+"/s", room.TimeText(p.kept)
+	rate, kept := bytesize.Text(int64(max(s.rate(), 1)))+"/s", room.TimeText(p.kept)
 	switch {
 	case p.tooFast && s.OnDisk():
 		say("Clients wrote %s. If they continue, the disk does not hold the history of %s: %s", rate, kept, findWriter)
 	case p.tooFast:
 		say("Clients wrote %s. If they continue, no quota up to %s holds the history of %s: %s",
-			rate, room.SizeText(max(s.Quota, s.mostForRate())), kept, findWriter)
+			rate, bytesize.Text(max(s.Quota, s.mostForRate())), kept, findWriter)
 		if s.MostQuota < mostQuotaForRate {
 			say("%s", s.noLargerLimit())
 		}

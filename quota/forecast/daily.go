@@ -3,6 +3,7 @@ package forecast
 import (
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/quota/room"
 )
 
@@ -40,8 +41,8 @@ func (s Series) repeatDay(f File) *Warning {
 			_, peak := lastDay.extremes()
 			f.MoreData = max(0, int64(p.Data*f.perByte(last))-f.Packed[room.DeleteKeys])
 			text := fmt.Sprintf("if the last day repeats, %s is full in %s: it needed up to %s, and has grown "+
-				"by %s. %s", f.Name, timeText(float64(i+1)), room.SizeText(int64(peak)),
-				room.SizeText(int64(growth)), f.contentText()+". "+f.Warning())
+				"by %s. %s", f.Name, timeText(float64(i+1)), bytesize.Text(int64(peak)),
+				bytesize.Text(int64(growth)), f.contentText()+". "+f.Warning())
 			return &Warning{Left: intervals(float64(i + 1)), Text: text}
 		}
 	}

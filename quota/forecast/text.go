@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/quota/room"
 )
@@ -26,7 +27,7 @@ func (o outlook) retentionText() string {
 	if math.IsInf(o.kept, 1) {
 		return "Nothing compacts it"
 	}
-	needs := room.SizeText(int64(o.current + o.kept))
+	needs := bytesize.Text(int64(o.current + o.kept))
 	switch revisions := int(o.Retention.Revisions); {
 	case o.current+o.kept < o.capacity && o.expiresTooLate():
 		return "The retention compacts it only in " + timeText(inIntervals(o.FirstExpiry))
@@ -45,7 +46,7 @@ func (f File) nearlyFull() string {
 		used = f.Packed[room.Defragment]
 	}
 	return fmt.Sprintf("%s is nearly full: it needs %s of %s. %s. %s",
-		f.Name, room.SizeText(used), f.LimitText(), f.contentText(), f.Warning())
+		f.Name, bytesize.Text(used), f.LimitText(), f.contentText(), f.Warning())
 }
 
 // contentText names the largest part of the content.

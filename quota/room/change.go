@@ -52,14 +52,3 @@ func QuotaText(bytes int64) string {
 
 // TimeText formats a duration as a value of --retention.
 func TimeText(d time.Duration) string { return (&autocompact.Retention{Period: d}).String() }
-
-// SizeText formats a number of bytes with a unit.
-func SizeText(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.0f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%d KiB", n>>10)
-}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota/room"
 )
@@ -49,10 +50,8 @@ func lacksDisk(f *schedulepb.Figures) string {
 	return ""
 }
 
-// SizeText formats a number of bytes with a unit.
-func SizeText(n int64) string { return room.SizeText(n) }
-
 // FreeText describes how much of a member's database file a defragmentation would free.
 func FreeText(f *schedulepb.Figures) string {
-	return fmt.Sprintf("%s of %s are free (%.0f %%)", SizeText(copyOf(f).Gain), SizeText(f.File), 100*gainShare(f))
+	return fmt.Sprintf("%s of %s are free (%.0f %%)",
+		bytesize.Text(copyOf(f).Gain), bytesize.Text(f.File), 100*gainShare(f))
 }

@@ -57,7 +57,7 @@ func TestQuotaOfThePolicy(t *testing.T) {
 				t.Errorf("the chart of %s has the quota %d and the retention %d", day.Name, day.Quota, day.Retention)
 			}
 		}
-		prints(t, c, "maintenance status", "Quota 8.0 MiB", "m1 has 16.0 MiB", "m2 has no limit")
+		prints(t, c, "maintenance status", "Quota 8.0 MiB", "m1 has 16 MiB", "m2 has no limit")
 		c.Put("k", strings.Repeat("v", 1<<20))
 		time.Sleep(time.Second)
 		prints(t, c, "maintenance policy reset", "no longer fits into the quota on m0", "--quota 8MiB")

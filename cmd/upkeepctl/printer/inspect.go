@@ -8,7 +8,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/dustin/go-humanize"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
@@ -188,6 +187,3 @@ func cut(text string, width int) string {
 const maxText = 256
 
 func bytesText(b []byte, size int64) string { return inspect.Text(b, size, maxText) }
-
-// sizeText formats a size with a unit. JSON contains the exact number of bytes.
-func sizeText(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }

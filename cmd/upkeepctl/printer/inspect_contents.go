@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
 
@@ -26,7 +27,7 @@ func (p *Inspect) Contents(c *inspect.Contents) error {
 		widest = max(widest, len(part.Path))
 	}
 	for _, part := range c.Parts {
-		p.beside(fmt.Sprintf("%-*s %8s  ", widest, part.Path, sizeText(part.Bytes)), part.Holds)
+		p.beside(fmt.Sprintf("%-*s %8s  ", widest, part.Path, bytesize.Text(part.Bytes)), part.Holds)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
@@ -27,23 +28,26 @@ func (p *Inspect) File(r *inspectpb.FileResponse) error {
 		}
 		rows = append(rows, []string{
 			bytesText([]byte(b.Name), int64(len(b.Name))), humanize.Comma(b.Keys),
-			humanize.Comma(b.Branch), humanize.Comma(b.Leaf), humanize.Comma(b.Overflow), sizeText(b.AllocatedBytes), fill, b.Holds,
+			humanize.Comma(b.Branch), humanize.Comma(b.Leaf), humanize.Comma(b.Overflow),
+			bytesize.Text(b.AllocatedBytes), fill, b.Holds,
 		})
 	}
 	if err := p.table(columns, rows); err != nil {
 		return err
 	}
-	p.line("%s is %s large and has %s pages of %s.", r.Path, sizeText(r.FileBytes), humanize.Comma(r.Pages), sizeText(int64(r.PageSize)))
+	p.line("%s is %s large and has %s pages of %s.",
+		r.Path, bytesize.Text(r.FileBytes), humanize.Comma(r.Pages), bytesize.Text(int64(r.PageSize)))
 	p.line("%s are in use. %s (%s) are free, and a defragmentation would release them.",
-		sizeText(r.InUseBytes), sizeText(r.Free*int64(r.PageSize)), percent(r.Free, r.Pages))
+		bytesize.Text(r.InUseBytes), bytesize.Text(r.Free*int64(r.PageSize)), percent(r.Free, r.Pages))
 	if r.Account != nil {
 		p.line("The file has %s.", accountText(r.Account))
 	}
 	if r.Pending > 0 {
-		p.line("%s more will be free once no reader needs them.", sizeText(r.Pending*int64(r.PageSize)))
+		p.line("%s more will be free once no reader needs them.", bytesize.Text(r.Pending*int64(r.PageSize)))
 	}
 	if r.QuotaBytes > 0 {
-		p.line("The file has reached %[2]s of its quota of %[1]s.", sizeText(r.QuotaBytes), percent(r.FileBytes, r.QuotaBytes))
+		p.line("The file has reached %[2]s of its quota of %[1]s.",
+			bytesize.Text(r.QuotaBytes), percent(r.FileBytes, r.QuotaBytes))
 	}
 	return nil
 }
@@ -100,7 +104,7 @@ func (p *Inspect) Page(r *inspectpb.PageResponse) error {
 	for _, e := range r.Elements {
 		row := []string{e.Text, fmt.Sprint(e.Child)}
 		if r.Kind == "leaf" {
-			row[1] = sizeText(e.KeyBytes + e.ValueBytes)
+			row[1] = bytesize.Text(e.KeyBytes + e.ValueBytes)
 		}
 		rows = append(rows, row[:len(columns)])
 	}

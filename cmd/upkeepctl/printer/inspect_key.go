@@ -3,6 +3,7 @@ package printer
 import (
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
@@ -71,7 +72,8 @@ func changeCells(c *inspectpb.Change) []string {
 	if c.ValueBytes > 0 {
 		value = bytesText(c.Value, c.ValueBytes)
 	}
-	return []string{revision, fmt.Sprint(c.Version), fmt.Sprint(c.CreateRevision), lease, sizeText(c.ValueBytes), value}
+	size := bytesize.Text(c.ValueBytes)
+	return []string{revision, fmt.Sprint(c.Version), fmt.Sprint(c.CreateRevision), lease, size, value}
 }
 
 func removedText(removedBy int64) string {

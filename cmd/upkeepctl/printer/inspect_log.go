@@ -3,6 +3,7 @@ package printer
 import (
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
@@ -20,7 +21,7 @@ func (p *Inspect) Log(r *inspectpb.LogResponse) error {
 	}
 	var rows [][]string
 	for _, f := range r.Files {
-		row := []string{f.Name, f.Kind, sizeText(f.Bytes), fmt.Sprintf("from entry %d on", f.Index)}
+		row := []string{f.Name, f.Kind, bytesize.Text(f.Bytes), fmt.Sprintf("from entry %d on", f.Index)}
 		if f.Kind == "snapshot" {
 			row[3] = fmt.Sprintf("at entry %d of term %d", f.Index, f.Term)
 		}

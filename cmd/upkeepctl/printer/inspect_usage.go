@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
@@ -41,7 +42,8 @@ func (p *Inspect) Usage(r *inspectpb.UsageResponse, writers ...*inspectpb.Writer
 	}
 	row := func(name string, u *inspectpb.Usage) []string {
 		cells := []string{
-			name, humanize.Comma(u.Keys), sizeText(u.LiveBytes), sizeText(u.HistoryBytes), humanize.Comma(u.Writes), humanize.Comma(u.ModRevision),
+			name, humanize.Comma(u.Keys), bytesize.Text(u.LiveBytes), bytesize.Text(u.HistoryBytes),
+			humanize.Comma(u.Writes), humanize.Comma(u.ModRevision),
 		}
 		if labels {
 			cells = append(cells, u.Label)
@@ -74,7 +76,7 @@ func (p *Inspect) Usage(r *inspectpb.UsageResponse, writers ...*inspectpb.Writer
 		p.line("* This prefix has too many groups to list each one. The row is the total of the groups that are not listed.")
 	}
 	p.line("The store is at revision %d.%s A compaction at the current revision would free %s of history.",
-		r.Revisions.GetCurrent(), compactedText(r.Revisions), sizeText(r.Total.HistoryBytes))
+		r.Revisions.GetCurrent(), compactedText(r.Revisions), bytesize.Text(r.Total.HistoryBytes))
 	if len(writers) == 1 && len(writers[0].GetWriters()) > 0 {
 		fmt.Fprintln(p.out)
 		return p.Writers(writers[0])

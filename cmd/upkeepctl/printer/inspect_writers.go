@@ -8,6 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
@@ -30,8 +31,8 @@ func (p *Inspect) Writers(r *inspectpb.WritersResponse) error {
 		if users {
 			cells = append(cells, cmp.Or(w.User, "-"))
 		}
-		rows = append(rows, append(cells, w.Member, writtenPrefix(w), rate(w.WritesPerSecond), sizeText(int64(w.BytesPerSecond)),
-			humanize.Comma(w.Writes), sizeText(w.Bytes)))
+		rows = append(rows, append(cells, w.Member, writtenPrefix(w), rate(w.WritesPerSecond),
+			bytesize.Text(int64(w.BytesPerSecond)), humanize.Comma(w.Writes), bytesize.Text(w.Bytes)))
 	}
 	if len(rows) == 0 {
 		p.line("No client has written in the last hour.")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -44,7 +45,7 @@ func (p *Inspect) Limits(r *upkeeppb.LimitsResponse) error {
 		}
 		rows = append(rows, []string{
 			strconv.Itoa(i + 1), name,
-			used(limit, sizeText, use.Bytes, limit.Bytes), used(limit, humanize.Comma, use.Keys, limit.Keys),
+			used(limit, bytesize.Text, use.Bytes, limit.Bytes), used(limit, humanize.Comma, use.Keys, limit.Keys),
 			rateText(limit.Writes), rateText(limit.Reads), humanize.Comma(use.Waiting), humanize.Comma(use.Refused), use.Label,
 		})
 	}

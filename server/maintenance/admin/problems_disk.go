@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -24,13 +25,14 @@ func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 	d, name := f.FullDisk, maintenance.NameOf(f)
 	if d == nil {
 		if f.File > 0 && f.DiskFree >= 0 && f.DiskFree < reserve.Warning {
-			return fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: free space, "+
-				"because writes are refused before it is full", name, f.DiskFree>>20)
+			return fmt.Sprintf("the disk of %s is nearly full, with %s left: free space, "+
+				"because writes are refused before it is full", name, bytesize.Text(f.DiskFree))
 		}
 		return ""
 	}
-	sizes := fmt.Sprintf("%s has %.1f MiB of free space and needs %.1f MiB",
-		d.Path, mebibytes(d.Free), mebibytes(d.Needed))
+	// The difference is named, because both sizes can be equal after rounding.
+	sizes := fmt.Sprintf("%s has %s of free space and needs %s more",
+		d.Path, bytesize.Text(d.Free), bytesize.Text(d.Needed-d.Free))
 	switch {
 	case d.ForState:
 		return fmt.Sprintf("the disk of %s has no room for the leader's database, so %s cannot catch up: %s; "+
@@ -56,5 +58,3 @@ func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) stri
 	}
 	return "replace the member with an empty one, which needs no space for its old file"
 }
-
-func mebibytes(n int64) float64 { return float64(n) / (1 << 20) }

@@ -75,7 +75,8 @@ func TestProblems(t *testing.T) {
 					f.DiskFree, f.FullDisk = 9<<20, &schedulepb.FullDisk{Path: "/data/member/snap", Free: 9 << 20, Needed: 24 << 20}
 				}),
 			},
-			want: []string{"the disk of m1 is nearly full: /data/member/snap has 9.0 MiB of free space and needs 24.0 MiB"},
+			want: []string{"the disk of m1 is nearly full: " +
+				"/data/member/snap has 9.0 MiB of free space and needs 15 MiB more"},
 		},
 		{
 			name: "a member lags", leader: 1, members: []*schedulepb.Figures{

@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -99,7 +100,7 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	}
 	if result.DiscardedBytes > 0 {
 		outcome.Message = fmt.Sprintf("the old file stays, because its copy would take %s more of the quota",
-			maintenance.SizeText(result.DiscardedBytes-result.SizeAfter))
+			bytesize.Text(result.DiscardedBytes-result.SizeAfter))
 	}
 	job.Report("hash", 0, 0)
 	report("hash", 0, 0)

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
@@ -207,8 +208,8 @@ func (r *roomMaker) admitRestore(ctx context.Context, fileBytes, dataBytes int64
 				cmdline.Ctl("maintenance policy set --auto-recover-nospace")
 		}
 		return fmt.Errorf("the snapshot has %s, of which %s are current data, but the quota of %s is %s; %s",
-			maintenance.SizeText(fileBytes), maintenance.SizeText(dataBytes), maintenance.NameOf(f),
-			maintenance.SizeText(f.Quota), remedy)
+			bytesize.Text(fileBytes), bytesize.Text(dataBytes), maintenance.NameOf(f),
+			bytesize.Text(f.Quota), remedy)
 	}
 	return nil
 }

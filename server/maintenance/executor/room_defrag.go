@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota/room"
@@ -47,12 +48,12 @@ func (r *roomMaker) defragment(ctx context.Context) {
 		if !v.Due.Defragment || r.uselessAfter(last) {
 			continue
 		}
-		near := "the quota of " + maintenance.SizeText(own.Quota) + " is near"
+		near := "the quota of " + bytesize.Text(own.Quota) + " is near"
 		if v.State == room.Ample || own.OnDisk() {
 			near = "the disk is filling up"
 		}
 		reason := fmt.Sprintf("%s; the file has %s, and needs about %s",
-			near, maintenance.SizeText(size), maintenance.SizeText(own.Packed[room.Defragment]))
+			near, bytesize.Text(size), bytesize.Text(own.Packed[room.Defragment]))
 		outcome, err := r.takeTurn(ctx, reason, v.State == room.Full)
 		switch {
 		case err == nil:

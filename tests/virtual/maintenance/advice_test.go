@@ -50,9 +50,10 @@ func find(t *testing.T, pattern, text string) string {
 // checkPromise compares a file with the size that an advice has named, which is rounded to its unit.
 func checkPromise(t *testing.T, advice string, real int64) {
 	t.Helper()
-	size, _ := strconv.ParseInt(find(t, `about (\d+) [KM]iB`, advice), 10, 64)
-	unit := map[string]int64{"K": 1 << 10, "M": 1 << 20}[find(t, `about \d+ ([KM])iB`, advice)]
-	if max(size*unit-real, real-size*unit) > unit/2+real*3/100+48<<10 {
+	size, _ := strconv.ParseFloat(find(t, `about ([\d.]+) [KM]iB`, advice), 64)
+	unit := map[string]int64{"K": 1 << 10, "M": 1 << 20}[find(t, `about [\d.]+ ([KM])iB`, advice)]
+	promised := int64(size * float64(unit))
+	if max(promised-real, real-promised) > unit/2+real*3/100+48<<10 {
 		t.Errorf("the file has %d bytes after following the advice %q", real, advice)
 	}
 }

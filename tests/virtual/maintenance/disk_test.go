@@ -51,7 +51,8 @@ func TestNearlyFullDisk(t *testing.T) {
 			t.Errorf("a deletion: %v", err)
 		}
 		c.Compact(c.Leader().Server().Revision())
-		mentions(t, c, "writes are refused because the disk of "+one.Name, one.DataDir(), "has 10.0 MiB of free space and needs 20.0 MiB")
+		mentions(t, c, "writes are refused because the disk of "+one.Name, one.DataDir(),
+			"has 10 MiB of free space and needs 10 MiB more")
 
 		// With 18 MiB of free space, a member would not raise an alarm, but this is not enough to disarm an existing
 		// one.

@@ -272,7 +272,7 @@ func TestAccountOfAReceivedDatabase(t *testing.T) {
 		_, err = c.Leader().Server().RestoreOnline(t.Context(), restore.Options{
 			Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash),
 		})
-		want := "of which 2 MiB are current data, but the quota of " + rebuilt.Name + " is 1 MiB"
+		want := "of which 2.0 MiB are current data, but the quota of " + rebuilt.Name + " is 1.0 MiB"
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("restoring more than the quota: %v", err)
 		}
