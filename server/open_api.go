@@ -18,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/api/serving"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 )
@@ -39,7 +39,7 @@ func (s *Server) openGate() {
 // separate implements serving.Gate.Separate. Callers are not authenticated yet, so only the status has the details.
 func (s *Server) separate() error {
 	if s.joining.Separate() != nil {
-		return contract.ErrSeparate
+		return apierror.ErrSeparate
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 )
 
 // The parameters of MEMBERS tasks: the hexadecimal IDs of the member to remove, and of the learner that becomes a voter. A task with both
@@ -110,12 +110,12 @@ type memberSteps struct {
 
 // Answers reports whether a member answers calls. If it does, it may still lag.
 func Answers(f *schedulepb.Figures) bool {
-	return contract.HealthOf(f) != contract.Unreachable && !f.NotStarted
+	return health.Of(f) != health.Unreachable && !f.NotStarted
 }
 
 // TakesPart reports whether a member answers, and its log does not hang. Only such voters count towards a majority.
 func TakesPart(f *schedulepb.Figures) bool {
-	return Answers(f) && contract.HealthOf(f) != contract.WALStalled
+	return Answers(f) && health.Of(f) != health.WALStalled
 }
 
 // caresFor reports whether the policy allows the cluster to promote and remove a member. Other members belong to the operators who added
@@ -279,7 +279,7 @@ func (m *memberSteps) countText() string {
 // noStandby returns the reason why there is no standby, and what an operator can do about it.
 func (m *memberSteps) noStandby() string {
 	for _, f := range byName(m.in.Members) {
-		if f.IsLearner && m.caresFor(f) && contract.HealthOf(f) != contract.Unreachable {
+		if f.IsLearner && m.caresFor(f) && health.Of(f) != health.Unreachable {
 			return fmt.Sprintf("the learner %s is not ready", NameOf(f))
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/metrics"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
@@ -61,7 +61,7 @@ func (h Health) Read(ctx context.Context, linearizable bool) (err error) {
 			if ctx.Err() != nil {
 				return err
 			}
-			return errors.New(status.Convert(contract.Status(err)).Message()) // the same text as for gRPC clients
+			return errors.New(status.Convert(apierror.Status(err)).Message()) // the same text as for gRPC clients
 		}
 		if !h.Life.IsReady() && routine.Await(ctx, h.Life.Ready) != nil { // with a quorum, this rarely takes long
 			return errors.New("this member serves no clients yet")

@@ -15,8 +15,8 @@ import (
 	"github.com/upkeep-kv/upkeep/quota/writers"
 	"github.com/upkeep-kv/upkeep/server/api/serving"
 	"github.com/upkeep-kv/upkeep/server/budget"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 )
 
 // Deps contains the parts of the server that the services use. All fields except those described as optional are
@@ -242,10 +242,27 @@ type Cluster interface {
 }
 
 // Maintenance returns the state of this member, and executes maintenance on it.
-type Maintenance = contract.Maintenance
-
-// Snapshot is an image of the database file.
-type Snapshot = contract.Snapshot
+type Maintenance interface {
+	// Alarms returns all alarms of the cluster.
+	Alarms() []*pb.AlarmMember
+	// Status returns the status without the fields Header and Errors.
+	Status() *pb.StatusResponse
+	// Defragment returns a response without a header.
+	Defragment(ctx context.Context) (*pb.DefragmentResponse, error)
+	Hash(ctx context.Context) (uint32, error)
+	// HashKV returns the hash of the history up to rev, where 0 means the current revision. The header contains
+	// the store's revision at the time of the call.
+	HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error)
+	// Snapshot returns the current database. If compact is set, the copy contains no free pages. The caller must close it.
+	// version is the storage version, such as "3.7.0".
+	Snapshot(ctx context.Context, compact bool) (snap maintenance.Snapshot, version string, err error)
+	// MoveLeader blocks until target is the leader. The errors are raftnode.ErrNotLeader and raftnode.ErrBadTransferee.
+	MoveLeader(ctx context.Context, target uint64) error
+	// ClusterVersion returns the replicated cluster version, such as "3.7.0". It is empty if the version is unknown.
+	ClusterVersion() string
+	// DowngradeInfo returns the current downgrade. The result is never nil.
+	DowngradeInfo() *pb.DowngradeInfo
+}
 
 // Observer contains functions that are called to update metrics. They run on the goroutine of the call. Each of them may be nil.
 type Observer struct {

@@ -13,7 +13,7 @@
 //	check.go         is the request valid?                   ErrEmptyKey -> InvalidArgument
 //	kv.go            Proposer: adds the put to the log       -> *pb.PutResponse with the revision of the put
 //	propose.go       Headers: adds the cluster ID, the member ID and the term to the header
-//	interceptors.go  converts an error to a gRPC status, by the table in package contract
+//	interceptors.go  converts an error to a gRPC status, by the table in package apierror
 //	codec.go         encodes the response into a pooled buffer, which gRPC returns to the pool after sending it
 //
 // The order of the checks is the same as in etcd. So if a request has several errors, clients get the same one as from etcd.

@@ -3,25 +3,25 @@ package rpc
 import (
 	"errors"
 
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // Errors of the services, and of implementations of Deps if no other package defines a suitable one.
 var (
-	ErrEmptyKey                = contract.ErrEmptyKey
-	ErrTooManyOps              = contract.ErrTooManyOps
-	ErrDuplicateKey            = contract.ErrDuplicateKey
-	ErrInvalidSortOption       = contract.ErrInvalidSortOption
-	ErrInvalidClientAPIVersion = contract.ErrInvalidClientAPIVersion
-	ErrLearner                 = contract.ErrLearner
-	ErrDowngradeFormat         = contract.ErrDowngradeFormat
-	ErrDowngradeTarget         = contract.ErrDowngradeTarget
-	ErrDowngradeNoVersion      = contract.ErrDowngradeNoVersion
-	ErrDowngradeInProgress     = contract.ErrDowngradeInProgress
-	ErrStreamSort              = contract.ErrStreamSort
-	ErrStreamRevisionFilter    = contract.ErrStreamRevisionFilter
+	ErrEmptyKey                = apierror.ErrEmptyKey
+	ErrTooManyOps              = apierror.ErrTooManyOps
+	ErrDuplicateKey            = apierror.ErrDuplicateKey
+	ErrInvalidSortOption       = apierror.ErrInvalidSortOption
+	ErrInvalidClientAPIVersion = apierror.ErrInvalidClientAPIVersion
+	ErrLearner                 = apierror.ErrLearner
+	ErrDowngradeFormat         = apierror.ErrDowngradeFormat
+	ErrDowngradeTarget         = apierror.ErrDowngradeTarget
+	ErrDowngradeNoVersion      = apierror.ErrDowngradeNoVersion
+	ErrDowngradeInProgress     = apierror.ErrDowngradeInProgress
+	ErrStreamSort              = apierror.ErrStreamSort
+	ErrStreamRevisionFilter    = apierror.ErrStreamRevisionFilter
 
-	// Errors of locks and elections. The table of package contract does not contain them, so clients get exactly these texts, with the
+	// Errors of locks and elections. The table of package apierror does not contain them, so clients get exactly these texts, with the
 	// code Unknown.
 	ErrLockExpired   = errors.New("mutex: session is expired")
 	ErrNotElected    = errors.New("election: not leader")
@@ -30,7 +30,7 @@ var (
 	ErrNoLeaderKey   = errors.New(`"leader" field must be provided`)
 )
 
-const textPrefix = contract.TextPrefix
+const textPrefix = apierror.TextPrefix
 
 // Status converts err to the gRPC status that clients get. An error that already is a status is returned unchanged.
-func Status(err error) error { return contract.Status(err) }
+func Status(err error) error { return apierror.Status(err) }

@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 )
 
@@ -445,7 +446,7 @@ func (f *fakeMaintenance) HashKV(_ context.Context, rev int64) (*pb.HashKVRespon
 	return &pb.HashKVResponse{Header: &pb.ResponseHeader{Revision: f.rev}, Hash: 78, HashRevision: rev, CompactRevision: f.compacted}, nil
 }
 
-func (f *fakeMaintenance) Snapshot(context.Context, bool) (Snapshot, string, error) {
+func (f *fakeMaintenance) Snapshot(context.Context, bool) (maintenance.Snapshot, string, error) {
 	return &fakeSnapshot{data: f.snapshot}, "3.7.0", nil
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/api/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/api/serving"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // Metadata keys that clients send.
@@ -163,7 +163,7 @@ func cutShort(ctx context.Context, err error) error {
 	}
 	cause := context.Cause(ctx)
 	if errors.Is(cause, raftnode.ErrNoLeader) || errors.Is(cause, raftnode.ErrStopped) ||
-		cause == contract.ErrDamaged || cause == raftnode.ErrOvertaken {
+		cause == apierror.ErrDamaged || cause == raftnode.ErrOvertaken {
 		return cause
 	}
 	return err

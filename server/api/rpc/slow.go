@@ -9,15 +9,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/requestlog"
 )
 
 // readDone reports the end of a read to the observer. It returns the log for slow reads, and whether this one is slow.
-func (s *service) readDone(kind string, took time.Duration, err error) (log contract.SlowLog, slow bool) {
+func (s *service) readDone(kind string, took time.Duration, err error) (log requestlog.Slow, slow bool) {
 	if s.Observer.ReadDone != nil {
 		s.Observer.ReadDone(kind, err == nil, took)
 	}
-	log = contract.SlowLog{Logger: s.Logger, Limit: s.opts.WarnReadDuration, Count: s.Observer.SlowRead}
+	log = requestlog.Slow{Logger: s.Logger, Limit: s.opts.WarnReadDuration, Count: s.Observer.SlowRead}
 	return log, log.Exceeds(took)
 }
 
@@ -36,7 +36,7 @@ func (i *interceptors) reportSlow(ctx context.Context, call *call, took time.Dur
 		zap.Int("request size", stats.requestBytes),
 		zap.Int64("response count", stats.keys),
 		zap.Int("response size", sizeOf(resp)),
-		zap.String("request content", contract.RequestText(req)),
+		zap.String("request content", requestlog.Text(req)),
 	)
 }
 

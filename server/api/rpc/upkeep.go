@@ -9,7 +9,7 @@ import (
 )
 
 // Upkeep shows and controls maintenance. Its errors are gRPC statuses, or errors of package schedule, which the table in
-// package contract converts.
+// package apierror converts.
 type Upkeep interface {
 	Status(ctx context.Context) (*upkeeppb.StatusResponse, error)
 	Plan(ctx context.Context, r *upkeeppb.PlanRequest) (*upkeeppb.PlanResponse, error)

@@ -20,7 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/peers"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
@@ -60,7 +60,7 @@ func (p PeerCalls) Members(context.Context, *peerpb.MembersRequest) (*peerpb.Mem
 // LeaseKeepAlive renews a lease. It fails unless this member is the leader.
 func (p PeerCalls) LeaseKeepAlive(ctx context.Context, req *pb.LeaseKeepAliveRequest) (*pb.LeaseKeepAliveResponse, error) {
 	if err := p.Like.AwaitRenewal(ctx); err != nil {
-		return nil, contract.Status(err)
+		return nil, apierror.Status(err)
 	}
 	return reconfig.LeaderOnly(ctx, p.Leadership, req.ID, p.Leases.RenewHere)
 }
@@ -68,7 +68,7 @@ func (p PeerCalls) LeaseKeepAlive(ctx context.Context, req *pb.LeaseKeepAliveReq
 // LeaseTimeToLive returns the remaining time of a lease. It fails unless this member is the leader.
 func (p PeerCalls) LeaseTimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
 	if err := p.Like.AwaitRenewal(ctx); err != nil {
-		return nil, contract.Status(err)
+		return nil, apierror.Status(err)
 	}
 	return reconfig.LeaderOnly(ctx, p.Leadership, req, p.Leases.TimeToLiveHere)
 }
@@ -84,7 +84,7 @@ func (p PeerCalls) Readmit(ctx context.Context, r *peerpb.ReadmitRequest) (*peer
 		return nil, status.Errorf(codes.FailedPrecondition, "this member belongs to cluster %s", identity.Hex(p.ClusterID))
 	}
 	if err := p.Changer.Readmit(ctx, r.MemberId, r.PeerUrls); err != nil {
-		return nil, contract.Status(err)
+		return nil, apierror.Status(err)
 	}
 	return p.Members(ctx, nil)
 }

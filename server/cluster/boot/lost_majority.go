@@ -15,7 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/cluster/joining"
 	"github.com/upkeep-kv/upkeep/server/cluster/lineage"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/cluster/refusal"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -173,7 +173,7 @@ func (r *preflight) factsFrom(replies []reply, flag lineage.Flag, waited time.Du
 			continue
 		}
 		theirs := r.count(replies, membersIn(a))
-		if contract.RefusalOf(a.JoiningAnswer) == contract.Removed || theirs.voters > 0 && !theirs.isLost() {
+		if refusal.Of(a.JoiningAnswer) == refusal.Removed || theirs.voters > 0 && !theirs.isLost() {
 			f.HalfEmpty = false // this member has missed a change of the voters
 		}
 		switch {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 )
 
 // Panel is the result of Choose. It has the IDs of members.
@@ -37,7 +37,7 @@ func ChooseWitnesses(all []*schedulepb.Figures, doubted ...uint64) Panel {
 			p.Excused = append(p.Excused, f.Member)
 		case slices.Contains(doubted, f.Member):
 			defendants = append(defendants, f)
-		case contract.HealthOf(f).IsDown():
+		case health.Of(f).IsDown():
 			away = append(away, f.Member)
 		default:
 			sources = append(sources, f)

@@ -25,8 +25,8 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/cluster/lineage"
 	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
+	"github.com/upkeep-kv/upkeep/server/cluster/refusal"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -140,7 +140,7 @@ func (m *Member) isSameCluster(a *peerpb.JoiningAnswer) bool {
 // IsFrom reports whether an answer comes from a member of the given cluster and lineage.
 func IsFrom(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
 	return a.From.ClusterId == cluster && lineage.Match(a.From.Lineage, of) &&
-		contract.RefusalOf(a) != contract.OtherLineage
+		refusal.Of(a) != refusal.OtherLineage
 }
 
 func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
@@ -414,7 +414,7 @@ func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.Joinin
 	if !verify && m.isSucceededBy(a) {
 		m.SuspectSuccessor()
 	}
-	saysRemoved := m.isSameCluster(a) && contract.RefusalOf(a) == contract.Removed
+	saysRemoved := m.isSameCluster(a) && refusal.Of(a) == refusal.Removed
 	if !verify && (saysRemoved || m.Settings.Joins() && m.isLeftBehindBy(a)) {
 		// The members that this one knows may have been replaced, so that nobody else tells it.
 		m.SuspectRemoval()

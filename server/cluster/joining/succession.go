@@ -10,12 +10,12 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/server/cluster/lineage"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/cluster/refusal"
 )
 
 // Succeeds reports whether an answer comes from a cluster that was forced out of the given cluster and lineage.
 func Succeeds(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
-	leftBehind := a.Left && contract.RefusalOf(a) == contract.OtherLineage
+	leftBehind := a.Left && refusal.Of(a) == refusal.OtherLineage
 	return a.From.ClusterId == cluster && !IsFrom(a, cluster, of) &&
 		(leftBehind || slices.Contains(a.From.Ancestors, of))
 }

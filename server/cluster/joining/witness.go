@@ -7,7 +7,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/cluster/refusal"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -35,7 +35,7 @@ func SpeaksFor(a *peerpb.JoiningAnswer, cluster, lineage uint64) bool {
 // LeavesBehind reports whether an answer comes from a running cluster that was forced, and has left the asking member behind. list is the --join
 // of this member. If the lists differ, one of the two runs on a copy at another place.
 func LeavesBehind(a *peerpb.JoiningAnswer, list []string) bool {
-	return a.Left && contract.RefusalOf(a) == contract.OtherLineage &&
+	return a.Left && refusal.Of(a) == refusal.OtherLineage &&
 		a.From.HasLeader && slices.Equal(a.From.List, list)
 }
 
@@ -67,7 +67,7 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 		case !m.isSameCluster(a):
 			witnesses = append(witnesses, Witness{URL: u})
 		default:
-			removed := contract.RefusalOf(a) == contract.Removed
+			removed := refusal.Of(a) == refusal.Removed
 			witnesses = append(witnesses, Witness{
 				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && !a.Left,
 				HasMajority: SpeaksFor(a, m.ClusterID, m.Lineage()), KnowsMore: KnowsMore(a, m.Cluster.Members()),

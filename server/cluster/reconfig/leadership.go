@@ -14,7 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -85,7 +85,7 @@ func LeaderOnly[Q, R any](ctx context.Context, l *Leadership, req Q, call func(c
 	if err != nil && wrongLeader(err) {
 		return resp, status.Error(codes.Aborted, err.Error())
 	}
-	return resp, contract.Status(err)
+	return resp, apierror.Status(err)
 }
 
 // wrongLeader reports whether a call failed because the called member is not the leader, is unreachable, or was removed from the cluster.

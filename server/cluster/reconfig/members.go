@@ -18,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/metrics"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -139,7 +139,7 @@ func (m Changer) PromoteHere(ctx context.Context, id uint64) (*pb.MemberPromoteR
 func (m Changer) promoteIn(ctx context.Context, term, id uint64) (*pb.MemberPromoteResponse, error) {
 	resp, err := m.promote(ctx, term, id)
 	if err != nil {
-		m.Metrics.LearnerPromoted(status.Convert(contract.Status(err)).Message()) // the text that clients get
+		m.Metrics.LearnerPromoted(status.Convert(apierror.Status(err)).Message()) // the text that clients get
 	} else {
 		m.Metrics.LearnerPromoted("")
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/cluster/refusal"
 )
 
 // refusals contains the peers that reject this member's streams, with their reasons.
@@ -40,12 +40,12 @@ func (r *refusals) peers(matches func(reason error) bool) []uint64 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.mu.reasons)), func(id uint64) bool { return !matches(r.mu.reasons[id]) })
 }
 
-func saysRemoved(reason error) bool { return contract.RefusalOfStream(reason) == contract.Removed }
+func saysRemoved(reason error) bool { return refusal.OfStream(reason) == refusal.Removed }
 func saysOtherLineage(reason error) bool {
-	return contract.RefusalOfStream(reason) == contract.OtherLineage
+	return refusal.OfStream(reason) == refusal.OtherLineage
 }
 func saysOtherCluster(reason error) bool {
-	return contract.RefusalOfStream(reason) == contract.OtherCluster
+	return refusal.OfStream(reason) == refusal.OtherCluster
 }
 
 // Refused is called when a peer rejects this member's stream. If the peer says that this member was removed, an inquiry begins; see
@@ -57,7 +57,7 @@ func saysOtherCluster(reason error) bool {
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
 // the address of the peer. No refusal stops a new member that replays the log: it knows former members, whose addresses may be in use again.
 func (c *Checker) Refused(peer uint64, err error) {
-	if c.Joins && contract.RefusalOfStream(err) == contract.OtherMember {
+	if c.Joins && refusal.OfStream(err) == refusal.OtherMember {
 		return
 	}
 	c.refusals.note(peer, err)

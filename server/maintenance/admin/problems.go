@@ -11,8 +11,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 )
 
 const (
@@ -64,7 +64,7 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		switch {
 		case f.NotStarted:
 			unstarted = append(unstarted, s.addressOf(f.Member))
-		case contract.HealthOf(f) == contract.Unreachable:
+		case health.Of(f) == health.Unreachable:
 			silent = append(silent, maintenance.NameOf(f))
 		default:
 			reached++
@@ -96,11 +96,11 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		found = append(found, warnings(s.LeaderlessAdvice)...)
 	}
 	for _, f := range members {
-		if contract.HealthOf(f) == contract.WALStalled {
+		if health.Of(f) == health.WALStalled {
 			add("%s %s: check whether its disk hangs or is full, or its data directory is gone",
-				maintenance.NameOf(f), LogStalled)
+				maintenance.NameOf(f), health.LogStalled)
 		} else if f.CommitStalledFor > 0 {
-			add("%s %s: check whether its disk hangs, fails or is full", maintenance.NameOf(f), contract.CommitStalled)
+			add("%s %s: check whether its disk hangs, fails or is full", maintenance.NameOf(f), health.CommitStalled)
 		}
 	}
 	if slow := s.slowDisks(members, sync); slow != "" {
@@ -152,7 +152,7 @@ func (s Service) slowDisks(members []*schedulepb.Figures, ownSync time.Duration)
 		if f.Member == s.MemberID {
 			took = max(took, ownSync)
 		}
-		if took >= slowSync && contract.HealthOf(f) != contract.WALStalled {
+		if took >= slowSync && health.Of(f) != health.WALStalled {
 			slow = append(slow, fmt.Sprintf("the disk of %s is slow: a sync takes %v",
 				maintenance.NameOf(f), took.Round(100*time.Millisecond)))
 		}
@@ -201,7 +201,7 @@ func lagging(members []*schedulepb.Figures) (found []string) {
 		committed = max(committed, f.Commit)
 	}
 	for _, f := range members {
-		if contract.HealthOf(f) == contract.Lagging {
+		if health.Of(f) == health.Lagging {
 			found = append(found, fmt.Sprintf("%s is %d log entries behind: "+
 				"if this number does not fall, its disk, processor or network is too slow",
 				maintenance.NameOf(f), committed-min(committed, f.Applied)))
@@ -209,13 +209,6 @@ func lagging(members []*schedulepb.Figures) (found []string) {
 	}
 	return found
 }
-
-// Lags is the value of Unhealthy for a member that has not applied the latest log entries.
-const Lags = contract.Lags
-
-// LogStalled is the value of Unhealthy for a member whose log has been waiting for its disk for longer than a request
-// may take.
-const LogStalled = contract.LogStalled
 
 // addressOf returns the peer URLs of a member. They identify a new member, which has no name before its first start.
 func (s Service) addressOf(id uint64) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
@@ -27,7 +27,7 @@ func TestProblems(t *testing.T) {
 		return f
 	}
 	silent := func(f *schedulepb.Figures) {
-		*f = schedulepb.Figures{Member: f.Member, Name: f.Name, Unhealthy: maintenance.NoAnswer}
+		*f = schedulepb.Figures{Member: f.Member, Name: f.Name, Unhealthy: health.NoAnswer}
 	}
 	timed := func(id uint64, name string, ahead time.Duration) *schedulepb.Figures {
 		return figures(id, name, func(f *schedulepb.Figures) { f.Time, f.ClockAhead = 1, int64(ahead) })
@@ -80,7 +80,7 @@ func TestProblems(t *testing.T) {
 		},
 		{
 			name: "a member lags", leader: 1, members: []*schedulepb.Figures{
-				m0, figures(2, "m1", func(f *schedulepb.Figures) { f.Applied, f.Unhealthy = 2000, Lags }),
+				m0, figures(2, "m1", func(f *schedulepb.Figures) { f.Applied, f.Unhealthy = 2000, health.Lags }),
 			},
 			want: []string{"m1 is 7000 log entries behind"},
 		},

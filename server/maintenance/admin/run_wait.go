@@ -8,8 +8,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 )
 
 // The history has no event if a run waits for another task, for the pause after one, or for a reason that is older than
@@ -40,9 +40,9 @@ func (s Service) explainWait(ctx context.Context, run uint64, w *runWait) *sched
 			switch {
 			case f.Member != next.Member:
 			case f.LogStalledFor > 0:
-				next.Blocked = maintenance.NameOf(f) + " " + contract.LogStalled
+				next.Blocked = maintenance.NameOf(f) + " " + health.LogStalled
 			case f.CommitStalledFor > 0:
-				next.Blocked = maintenance.NameOf(f) + " " + contract.CommitStalled
+				next.Blocked = maintenance.NameOf(f) + " " + health.CommitStalled
 			}
 		}
 	case slices.ContainsFunc(steps, func(p *upkeeppb.PlanStep) bool { return p.Blocked == "" }):

@@ -19,7 +19,6 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/maintenance/backups"
 	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/schedule"
 )
@@ -232,7 +231,7 @@ func (s Service) Run(ctx context.Context, r *upkeeppb.RunRequest) (*upkeeppb.Run
 	case timeout < 0:
 		return nil, bad("the timeout of a run must not be negative")
 	case timeout == 0:
-		timeout = contract.DefaultRunTimeout
+		timeout = maintenance.DefaultRunTimeout
 	}
 	now := s.View.Now()
 	value, err := s.Schedule.Propose(ctx, &schedulepb.Command{Time: now.UnixNano(), Action: &schedulepb.Command_OpenRun{

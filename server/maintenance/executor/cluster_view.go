@@ -17,10 +17,10 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/room"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/cluster/peers"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
@@ -117,7 +117,7 @@ func (v *clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 				out[i].Name = m.Name
 			}
 			if out[i].Unhealthy == "" && out[i].Applied+caughtUpEntries < committed {
-				out[i].Unhealthy = admin.Lags
+				out[i].Unhealthy = health.Lags
 			}
 		})
 	}
@@ -180,14 +180,14 @@ func AskFigures(ctx context.Context, through network, m membership.Member) *sche
 	}
 	conn, err := through.Conn(m.ID)
 	if err != nil {
-		return &schedulepb.Figures{Unhealthy: maintenance.NoAnswer} // there is no connection, because the member was just added or removed
+		return &schedulepb.Figures{Unhealthy: health.NoAnswer} // there is no connection, because the member was just added or removed
 	}
 	figures, err := peerpb.NewPeerClient(conn).Figures(ctx, &schedulepb.FiguresRequest{})
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		return &schedulepb.Figures{Unhealthy: "runs a version that does not support maintenance"}
 	case err != nil:
-		return &schedulepb.Figures{Unhealthy: maintenance.NoAnswer}
+		return &schedulepb.Figures{Unhealthy: health.NoAnswer}
 	}
 	return figures
 }

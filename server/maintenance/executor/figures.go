@@ -16,13 +16,12 @@ import (
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/forecast"
 	"github.com/upkeep-kv/upkeep/quota/room"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
@@ -142,9 +141,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	}
 	f.CommitStalledFor = int64(m.commits.For())
 	if m.logStall != nil && m.logStall() != nil {
-		f.Unhealthy = admin.LogStalled // and not Busy: its work may hang, too, and the others must not wait for that
+		f.Unhealthy = health.LogStalled // and not Busy: its work may hang, too, and the others must not wait for that
 	} else if time.Duration(f.CommitStalledFor) >= commitHangsAfter {
-		f.Unhealthy = contract.CommitStalled
+		f.Unhealthy = health.CommitStalled
 	} else if p, _ := m.agent.Progress(); p.Task != nil {
 		f.Busy = p.Phase
 	} else if m.defrag.isRunning() {

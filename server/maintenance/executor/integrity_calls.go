@@ -11,7 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/digest"
 )
 
@@ -48,13 +48,13 @@ type integrityService struct {
 
 func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (*peerpb.DigestResponse, error) {
 	if err := s.h.node.LinearizableRead(ctx); err != nil {
-		return nil, contract.Status(err)
+		return nil, apierror.Status(err)
 	}
 	parts, err := s.h.digests.Of(ctx, r.Task)
 	if excuse := s.h.excuse(); excuse != nil {
 		return nil, excuse
 	}
-	return &peerpb.DigestResponse{Parts: parts}, contract.Status(err)
+	return &peerpb.DigestResponse{Parts: parts}, apierror.Status(err)
 }
 
 func (s integrityService) Contradict(

@@ -20,8 +20,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/quota/writers"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/metrics"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
@@ -205,7 +205,7 @@ func (l limiter) askMember(ctx context.Context, m membership.Member, r *schedule
 	}
 	f, err := peerpb.NewPeerClient(conn).Figures(ctx, r)
 	if err != nil {
-		return &schedulepb.Figures{Unhealthy: contract.NoAnswer}
+		return &schedulepb.Figures{Unhealthy: health.NoAnswer}
 	}
 	f.Unhealthy = "" // Unhealthy describes the fitness for maintenance, which does not matter here
 	return f

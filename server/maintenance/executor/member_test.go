@@ -25,11 +25,11 @@ import (
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/api/rpc"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
@@ -190,7 +190,7 @@ func TestFiguresOfAllMembers(t *testing.T) {
 	m.put(t, "k", "v")
 	m.peers[2] = &schedulepb.Figures{Applied: m.index, File: 1}
 	m.peers[5] = &schedulepb.Figures{Applied: 5, File: 1}
-	want := []string{"", "", maintenance.NoAnswer, "was added and has not been started yet", admin.Lags}
+	want := []string{"", "", health.NoAnswer, "was added and has not been started yet", health.Lags}
 	for i, f := range m.view(t).Figures(t.Context()) {
 		if f.Member != uint64(i+1) || f.Unhealthy != want[i] || f.IsLeader != (f.Member == self) {
 			t.Errorf("member %d: leads %v, unhealthy %q, want %q", f.Member, f.IsLeader, f.Unhealthy, want[i])

@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota/room"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -108,7 +109,7 @@ func (r *roomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 		return nil, errOtherTask
 	}
 	reason = fmt.Sprintf("defragmenting without a task, because task %d is open and %s %s; %s",
-		s.Open.Sequence, silent, maintenance.NoAnswer, reason)
+		s.Open.Sequence, silent, health.NoAnswer, reason)
 	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.id, Reason: reason}
 	if err := r.schedule.note(ctx, event); err != nil {
 		return nil, err

@@ -16,12 +16,11 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
 	"github.com/upkeep-kv/upkeep/server/metrics"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
-// etcdService implements rpc.Maintenance, which serves etcd's Maintenance service. Its calls affect this member only.
-type etcdService struct {
+// EtcdService implements rpc.Maintenance, which serves etcd's Maintenance service. Its calls affect this member only.
+type EtcdService struct {
 	apiVersion       string
 	limit            quota.Limit
 	rival            func() error // see Member.Rival
@@ -41,13 +40,13 @@ type etcdService struct {
 	logger     *zap.Logger
 }
 
-func (m *etcdService) Alarms() []*pb.AlarmMember { return m.view.Alarms() }
+func (m *EtcdService) Alarms() []*pb.AlarmMember { return m.view.Alarms() }
 
-func (m *etcdService) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+func (m *EtcdService) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
 	return m.histories.hashForClient(ctx, rev)
 }
 
-func (m *etcdService) Status() *pb.StatusResponse {
+func (m *EtcdService) Status() *pb.StatusResponse {
 	raft, sizes := m.node.Status(), m.state.Backend.Sizes()
 	var problems []string
 	if m.rival != nil {
@@ -93,7 +92,7 @@ func (m *etcdService) Status() *pb.StatusResponse {
 //
 // The defragmentation speeds up if it would otherwise miss the caller's deadline. If the caller disconnects, it still waits for its turn and
 // runs to its end: etcdctl waits only 5 s for each member, and etcd completes the defragmentation as well.
-func (m *etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
+func (m *EtcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
 	deadline, _ := ctx.Deadline()
 	outcome, err := m.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: "requested by a client",
@@ -112,7 +111,7 @@ func (m *etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, e
 	return defragmentResponse(outcome), nil
 }
 
-func (m *etcdService) Hash(ctx context.Context) (uint32, error) {
+func (m *EtcdService) Hash(ctx context.Context) (uint32, error) {
 	defer m.jobs.Start(JobHash, "whole database", m.logger).End()
 	start := time.Now()
 	hash, err := m.state.Backend.Hash(ctx)
@@ -120,7 +119,7 @@ func (m *etcdService) Hash(ctx context.Context) (uint32, error) {
 	return hash, err
 }
 
-func (m *etcdService) Snapshot(ctx context.Context, compact bool) (contract.Snapshot, string, error) {
+func (m *EtcdService) Snapshot(ctx context.Context, compact bool) (maintenance.Snapshot, string, error) {
 	shown := m.jobs.Start(JobSnapshot, "pin", m.logger)
 	var image *backend.Snapshot
 	var err error
@@ -168,13 +167,13 @@ func (s *savedSnapshot) Close() error {
 	return s.Snapshot.Close()
 }
 
-func (m *etcdService) MoveLeader(ctx context.Context, target uint64) error {
+func (m *EtcdService) MoveLeader(ctx context.Context, target uint64) error {
 	return m.leadership.Move(ctx, target)
 }
 
-func (m *etcdService) ClusterVersion() string { return m.state.Cluster.Version() }
+func (m *EtcdService) ClusterVersion() string { return m.state.Cluster.Version() }
 
-func (m *etcdService) DowngradeInfo() *pb.DowngradeInfo {
+func (m *EtcdService) DowngradeInfo() *pb.DowngradeInfo {
 	d := m.state.Cluster.Downgrade()
 	return &pb.DowngradeInfo{Enabled: d.Enabled, TargetVersion: d.TargetVersion}
 }

@@ -11,17 +11,17 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance/admin"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // EtcdService returns the implementation of etcd's Maintenance service. apiVersion is the version that its Status call reports.
-func (m *Executor) EtcdService(apiVersion string) contract.Maintenance {
+func (m *Executor) EtcdService(apiVersion string) *EtcdService {
 	of := m.member
 	logStall, commitStall := of.LogStall, m.figures.commits.Err
 	if of.Config.Like == config.LikeEtcd {
 		logStall, commitStall = nil, nil // the status of etcd does not show them
 	}
-	return &etcdService{
+	return &EtcdService{
 		apiVersion: apiVersion, limit: of.Limit,
 		rival: of.Rival, logStall: logStall, commitStall: commitStall, leaderlessAdvice: of.LeaderlessAdvice,
 		state: of.State, node: of.Node, leadership: of.Leadership, histories: m.histories, view: m.view,
@@ -54,12 +54,12 @@ func (p PeerService) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashK
 		// The caller has applied the requested revision, so it is committed. A linearizable read waits until this member has applied it as
 		// well.
 		if err := p.m.member.Node.LinearizableRead(ctx); err != nil {
-			return nil, contract.Status(err)
+			return nil, apierror.Status(err)
 		}
 	}
 	resp, err := p.m.histories.hashForPeer(ctx, r.Revision)
 	if err != nil {
-		return nil, contract.Status(err)
+		return nil, apierror.Status(err)
 	}
 	resp.Header.ClusterId = p.m.member.ClusterID
 	resp.Header.MemberId = p.m.member.ID
@@ -98,7 +98,7 @@ func (p PeerService) Schedule(ctx context.Context, r *peerpb.ScheduleRequest) (*
 func (p PeerService) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	outcome, err := p.m.defrag.run(ctx, func(string, int64, int64) {})
 	if err != nil {
-		return nil, contract.Status(err)
+		return nil, apierror.Status(err)
 	}
 	return defragmentResponse(outcome), nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
@@ -86,7 +86,7 @@ func (h *Healer) Refusal() error {
 	}
 	damaged := h.damage() != nil
 	if (damaged && h.withdraws()) || (!damaged && h.Serving().Err() != nil) || h.isOutvoted() {
-		return contract.ErrDamaged
+		return apierror.ErrDamaged
 	}
 	return nil
 }

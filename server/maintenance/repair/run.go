@@ -12,8 +12,9 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // Run looks for damage and reacts to it, until ctx ends.
@@ -65,7 +66,7 @@ func (h *Healer) awaitDamage(ctx context.Context) {
 			if h.Serving().Err() == nil {
 				h.cfg.Logger.Error("the CORRUPT alarm names this member, so it serves no keys until the alarm ends")
 			}
-			h.serving.End(contract.ErrDamaged)
+			h.serving.End(apierror.ErrDamaged)
 			if h.cfg.Node.IsLeader() { // a leader would send its database to members that lag
 				h.handOver(ctx, h.cluster.Figures(ctx))
 			}
@@ -105,7 +106,7 @@ func (h *Healer) whileDamaged(ctx context.Context) {
 	var recorded error
 	for damage := h.damage(); damage != nil; damage = h.damage() {
 		if h.withdraws() {
-			h.serving.End(contract.ErrDamaged)
+			h.serving.End(apierror.ErrDamaged)
 		}
 		all := h.cluster.Figures(ctx)
 		h.stepAside(all)
@@ -155,7 +156,7 @@ func (h *Healer) stepAside(all []*schedulepb.Figures) {
 		}
 		lastResort = false
 		// A voter that does not answer may be serving beyond a partition. Of the learners, only standbys take writes.
-		if !f.IsLearner || f.Joined && contract.HealthOf(f) != contract.Unreachable {
+		if !f.IsLearner || f.Joined && health.Of(f) != health.Unreachable {
 			needed = false
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/requestlog"
 )
 
 // RetryInterval is the pause before the server repeats a failed proposal of its own.
@@ -45,7 +45,7 @@ func (l Log) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, err
 		}
 		if l.Node.LinearizableRead(ctx) == nil && l.needsSpace(req) {
 			if l.Logger != nil {
-				contract.LogFailed(l.Logger, 0, req, quota.ErrNoSpace)
+				requestlog.Failed(l.Logger, 0, req, quota.ErrNoSpace)
 			}
 			return nil, quota.ErrNoSpace
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/requestlog"
 )
 
 // observer measures how long each command takes to apply. Package apply cannot do this itself, because it must not read a clock. observer
@@ -25,7 +25,7 @@ type observer struct {
 	metrics *metrics.Metrics
 	pace    *pace.Governor
 	logger  *zap.Logger
-	slow    contract.SlowLog
+	slow    requestlog.Slow
 
 	// Only the apply goroutine uses the fields below.
 	began        time.Time     // when the current entry began
@@ -70,7 +70,7 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 		o.slow.Command(took, r, value, err)
 	}
 	if failed && r.Maintenance == nil { // the schedule refuses commands routinely, to let one member go first
-		contract.LogFailed(o.logger, took, r, err)
+		requestlog.Failed(o.logger, took, r, err)
 	}
 	if err != nil {
 		return

@@ -26,9 +26,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
-	"github.com/upkeep-kv/upkeep/server/state/contract"
 	"github.com/upkeep-kv/upkeep/server/state/digest"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/requestlog"
 	"github.com/upkeep-kv/upkeep/server/state/schedule"
 )
 
@@ -133,7 +133,7 @@ func (r *State) Load(c Config) (err error) {
 	a.Backend, a.Store, a.Hub, a.Lessor = r.Backend, r.Store, r.Hub, r.Lessor
 	a.Alarms, a.Auth, a.Members, a.Timeline, a.Schedule, a.Limits = r.Alarms, r.Auth, r.Cluster, r.Timeline, r.Schedule, r.Limits
 	o := &observer{state: r, metrics: c.Metrics, pace: c.Store.Pace, logger: c.Logger}
-	o.slow = contract.SlowLog{Logger: c.Logger, Limit: c.WarnApply, Count: c.Metrics.SlowApply}
+	o.slow = requestlog.Slow{Logger: c.Logger, Limit: c.WarnApply, Count: c.Metrics.SlowApply}
 	a.Observer = o
 	a.Worked = o.worked
 	r.Digests = &digest.Recorder{}

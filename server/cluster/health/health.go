@@ -1,4 +1,5 @@
-package contract
+// Package health says from the figures of a member whether it answers, keeps up, and can write to its disk.
+package health
 
 import (
 	"time"
@@ -7,7 +8,7 @@ import (
 )
 
 // These values of Figures.Unhealthy are part of the protocol between members of different releases, so they must not
-// change. Only HealthOf compares them. A new state needs a field in the message instead of another text.
+// change. Only Of compares them. A new state needs a field in the message instead of another text.
 const (
 	NoAnswer   = "does not answer"
 	LogStalled = "cannot write to its log"
@@ -23,12 +24,12 @@ func DiskWait(f *schedulepb.Figures) time.Duration {
 	return time.Duration(max(f.LogStalledFor, f.CommitStalledFor, f.CompactionStalledFor))
 }
 
-// Health is the meaning of the text in Figures.Unhealthy.
-type Health int
+// State is the meaning of the text in Figures.Unhealthy.
+type State int
 
 const (
 	// Healthy means that the text is empty. A full disk and a corrupt database have their own fields.
-	Healthy Health = iota
+	Healthy State = iota
 	// Unreachable means that the member has not answered, so its sizes are unknown.
 	Unreachable
 	// WALStalled means that the member answers, but its WAL waits for the disk.
@@ -39,8 +40,8 @@ const (
 	Unfit
 )
 
-// HealthOf returns the health of a member.
-func HealthOf(f *schedulepb.Figures) Health {
+// Of returns the health of a member.
+func Of(f *schedulepb.Figures) State {
 	switch f.Unhealthy {
 	case "":
 		return Healthy
@@ -55,4 +56,4 @@ func HealthOf(f *schedulepb.Figures) Health {
 }
 
 // IsDown reports whether the member does not help to commit log entries.
-func (h Health) IsDown() bool { return h == Unreachable || h == WALStalled }
+func (s State) IsDown() bool { return s == Unreachable || s == WALStalled }

@@ -1,4 +1,6 @@
-package contract
+// Package apierror has the one table that maps errors to gRPC statuses. It applies to the calls of clients and to those
+// between members, so it lies below both.
+package apierror
 
 import (
 	"context"

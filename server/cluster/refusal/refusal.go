@@ -1,4 +1,6 @@
-package contract
+// Package refusal says why a peer refuses this member. Peers send the reason as text, which only this package
+// interprets. A new reason needs a field in the message instead of another text.
+package refusal
 
 import (
 	"errors"
@@ -10,13 +12,12 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 )
 
-// Refusal is the reason why a peer refuses this member. Peers send it as text, which this file interprets for the rest
-// of the server. A new reason needs a field in the message instead of another text.
-type Refusal int
+// Reason says why a peer refuses this member.
+type Reason int
 
 const (
-	// NotRefused means that the peer accepts this member.
-	NotRefused Refusal = iota
+	// None means that the peer accepts this member.
+	None Reason = iota
 	// Removed means that the cluster has removed this member.
 	Removed
 	// OtherLineage means that the peer has the same cluster ID, but one side was forced, restored or copied.
@@ -29,12 +30,12 @@ const (
 	OtherReason
 )
 
-// RefusalOf returns the refusal in an answer. It is never OtherCluster or OtherMember, because an answer has the IDs of
+// Of returns the refusal in an answer. It is never OtherCluster or OtherMember, because an answer has the IDs of
 // its sender.
-func RefusalOf(a *peerpb.JoiningAnswer) Refusal {
+func Of(a *peerpb.JoiningAnswer) Reason {
 	switch a.Refusal {
 	case "":
-		return NotRefused
+		return None
 	case phrases.IDRemoved:
 		return Removed
 	case transport.ErrOtherLineage.Error():
@@ -43,11 +44,11 @@ func RefusalOf(a *peerpb.JoiningAnswer) Refusal {
 	return OtherReason
 }
 
-// RefusalOfStream returns the refusal in the error of a Raft stream. The peer may run Upkeep or etcd.
-func RefusalOfStream(err error) Refusal {
+// OfStream returns the refusal in the error of a Raft stream. The peer may run Upkeep or etcd.
+func OfStream(err error) Reason {
 	switch {
 	case err == nil:
-		return NotRefused
+		return None
 	case errors.Is(err, etcdpeer.ErrRemoved), strings.Contains(err.Error(), phrases.IDRemoved):
 		return Removed
 	case errors.Is(err, transport.ErrOtherLineage):

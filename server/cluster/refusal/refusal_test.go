@@ -1,4 +1,4 @@
-package contract
+package refusal
 
 import (
 	"errors"
@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/etcdpeer"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
@@ -20,30 +19,16 @@ import (
 const releasedOtherLineage = "transport: there are two clusters with this ID, because one of them was made with " +
 	"--force-new-cluster, from a snapshot, or from copied disks"
 
-func TestHealthOfReleases(t *testing.T) {
-	for text, want := range map[string]Health{
-		"":                               Healthy,
-		"does not answer":                Unreachable,
-		"cannot write to its log":        WALStalled,
-		"has not caught up with the log": Lagging,
-		"does not answer its clients, as during a defragmentation": Unfit,
-	} {
-		if got := HealthOf(&schedulepb.Figures{Unhealthy: text}); got != want {
-			t.Errorf("%q means health %d, want %d", text, got, want)
-		}
-	}
-}
-
 func TestRefusalsInAnswersOfReleases(t *testing.T) {
-	for text, want := range map[string]Refusal{
-		"":                                 NotRefused,
+	for text, want := range map[string]Reason{
+		"":                                 None,
 		"member not found: it was removed": Removed,
 		membership.ErrIDRemoved.Error():    Removed,
 		"member not found":                 OtherReason,
 		// gRPC chooses this prefix, so an update of that library could change it.
 		"rpc error: code = FailedPrecondition desc = " + releasedOtherLineage: OtherLineage,
 	} {
-		if got := RefusalOf(&peerpb.JoiningAnswer{Refusal: text}); got != want {
+		if got := Of(&peerpb.JoiningAnswer{Refusal: text}); got != want {
 			t.Errorf("%q means refusal %d, want %d", text, got, want)
 		}
 	}
@@ -53,9 +38,9 @@ func TestRefusedStreamsOfReleases(t *testing.T) {
 	received := func(text string) error { return status.Error(codes.FailedPrecondition, text) }
 	for _, test := range []struct {
 		err  error
-		want Refusal
+		want Reason
 	}{
-		{nil, NotRefused},
+		{nil, None},
 		{received("member not found: it was removed"), Removed},
 		{received(releasedOtherLineage), OtherLineage},
 		{received("etcdserver: cluster ID mismatch"), OtherCluster},
@@ -64,7 +49,7 @@ func TestRefusedStreamsOfReleases(t *testing.T) {
 		{fmt.Errorf("%w: cluster ID mismatch", etcdpeer.ErrRefused), OtherCluster},
 		{errors.New("member not found"), OtherReason},
 	} {
-		if got := RefusalOfStream(test.err); got != test.want {
+		if got := OfStream(test.err); got != test.want {
 			t.Errorf("%v means refusal %d, want %d", test.err, got, test.want)
 		}
 	}

@@ -1,4 +1,11 @@
-package contract
+// Package requestlog writes the log lines about slow and failed requests. Messages, fields and the notation of requests
+// are those of etcd, because operators' scripts search for them:
+//
+//	"msg":"apply request took too long","took":"0.7s","prefix":"read-only range ",
+//	"request":"key:\"/events/\" range_end:\"/events0\"","response":"range_response_count:30000 size:15750000"
+//
+// A line names the keys of a request. It never contains values, passwords or tokens.
+package requestlog
 
 import (
 	"fmt"
@@ -11,40 +18,32 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// This file writes the log lines about slow and failed requests. Messages, fields and the notation of requests
-// are those of etcd, because operators' scripts search for them:
-//
-//	"msg":"apply request took too long","took":"0.7s","prefix":"read-only range ",
-//	"request":"key:\"/events/\" range_end:\"/events0\"","response":"range_response_count:30000 size:15750000"
-//
-// A line names the keys of a request. It never contains values, passwords or tokens.
-
-// SlowLog logs requests that took longer than Limit.
-type SlowLog struct {
+// Slow logs requests that took longer than Limit.
+type Slow struct {
 	Logger *zap.Logger
 	Limit  time.Duration // 0 or less disables the log
 	Count  func()        // called for each line; may be nil
 }
 
 // Exceeds reports whether a request is slow. Only then may the other methods be called.
-func (s SlowLog) Exceeds(took time.Duration) bool { return s.Limit > 0 && took > s.Limit }
+func (s Slow) Exceeds(took time.Duration) bool { return s.Limit > 0 && took > s.Limit }
 
 // Command logs a command that took long to apply.
-func (s SlowLog) Command(took time.Duration, r *pb.InternalRaftRequest, response any, err error) {
+func (s Slow) Command(took time.Duration, r *pb.InternalRaftRequest, response any, err error) {
 	s.log(took, "", commandText(r), sizeText(response, err), err)
 }
 
 // Range logs a slow range, whose response has the given number of pairs and size.
-func (s SlowLog) Range(took time.Duration, r *pb.RangeRequest, pairs, bytes int, err error) {
+func (s Slow) Range(took time.Duration, r *pb.RangeRequest, pairs, bytes int, err error) {
 	response := ""
 	if err == nil {
 		response = fmt.Sprintf("range_response_count:%d size:%d", pairs, bytes)
 	}
-	s.log(took, "read-only range ", RequestText(r), response, err)
+	s.log(took, "read-only range ", Text(r), response, err)
 }
 
 // ReadTxn logs a slow transaction that has only ranges.
-func (s SlowLog) ReadTxn(took time.Duration, r *pb.TxnRequest, resp *pb.TxnResponse, err error) {
+func (s Slow) ReadTxn(took time.Duration, r *pb.TxnRequest, resp *pb.TxnResponse, err error) {
 	response := ""
 	if err == nil {
 		var counts strings.Builder
@@ -53,10 +52,10 @@ func (s SlowLog) ReadTxn(took time.Duration, r *pb.TxnRequest, resp *pb.TxnRespo
 		})
 		response = fmt.Sprintf("responses:<%s> size:%d", cut(counts.String()), resp.SizeVT())
 	}
-	s.log(took, "read-only txn ", RequestText(r), response, err)
+	s.log(took, "read-only txn ", Text(r), response, err)
 }
 
-func (s SlowLog) log(took time.Duration, prefix, request, response string, err error) {
+func (s Slow) log(took time.Duration, prefix, request, response string, err error) {
 	if s.Count != nil {
 		s.Count()
 	}
@@ -64,8 +63,8 @@ func (s SlowLog) log(took time.Duration, prefix, request, response string, err e
 		zap.String("prefix", prefix), zap.String("request", request), zap.String("response", response), zap.Error(err))
 }
 
-// LogFailed logs a command that was refused when it was applied, or that would have been.
-func LogFailed(logger *zap.Logger, took time.Duration, r *pb.InternalRaftRequest, err error) {
+// Failed logs a command that was refused when it was applied, or that would have been.
+func Failed(logger *zap.Logger, took time.Duration, r *pb.InternalRaftRequest, err error) {
 	logger.Warn("failed to apply request", zap.Duration("took", took), zap.String("request", commandText(r)),
 		zap.String("response", ""), zap.Error(err))
 }

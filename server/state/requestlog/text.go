@@ -1,4 +1,4 @@
-package contract
+package requestlog
 
 import (
 	"fmt"
@@ -15,9 +15,9 @@ import (
 // work must end at this limit, too: see clip and writeList.
 const maxText = 4 << 10
 
-// RequestText returns the text of a range, a put, a delete or a transaction, with the sizes of values instead of the values.
+// Text returns the text of a range, a put, a delete or a transaction, with the sizes of values instead of the values.
 // It returns "" for all other requests.
-func RequestText(request any) string {
+func Text(request any) string {
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return cut(fields(r))

@@ -1,4 +1,4 @@
-package contract
+package requestlog
 
 import (
 	"runtime"
@@ -31,7 +31,7 @@ func TestNoSecrets(t *testing.T) {
 }
 
 func TestLongKeysAreCut(t *testing.T) {
-	if text := RequestText(&pb.RangeRequest{Key: make([]byte, 1<<20)}); len(text) > maxText+len("…") {
+	if text := Text(&pb.RangeRequest{Key: make([]byte, 1<<20)}); len(text) > maxText+len("…") {
 		t.Errorf("the text has %d bytes", len(text))
 	}
 }
