@@ -36,8 +36,7 @@
 //
 //	Is the disk nearly full?    server/maintenance/nospace/disk.go, which raises the same alarm
 //	What would make room?       quota/room
-//	Who acts before an alarm?   server/maintenance/nospace/wait.go, backend/quota.go,
-//	                            server/maintenance/executor/room*.go
+//	Who acts before an alarm?   server/maintenance/nospace/wait.go and room.go, backend/quota.go
 //	Who acts after it?          server/maintenance/recover.go
 //	Who warns?                  quota/forecast
 package quota

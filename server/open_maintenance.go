@@ -29,9 +29,9 @@ func (s *Server) openHealer(a lifetime.Attempt) {
 func (s *Server) openMaintenance() {
 	s.space.ID, s.space.Log, s.space.Backend, s.space.Files = s.id, s.log, s.replica.Backend, s.disk.Files()
 	s.executor = executor.Open(s.maintained())
-	s.space.MakesRoom = s.executor.MakesRoom
+	s.space.MakesRoom = s.executor.Room().MakesRoom
 	s.space.Withdrawn = func() bool { return s.gate.Refusal(serving.Data) != nil }
-	s.space.WaitsFor = s.executor.WritesWaitFor
+	s.space.WaitsFor = s.executor.Room().WritesWaitFor
 }
 
 // maintained returns the parts of this member that package executor needs.

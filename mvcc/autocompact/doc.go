@@ -23,7 +23,7 @@
 //
 // # Other compactions that the server proposes
 //
-//	near the quota, also inside the window    server/maintenance/executor/room_history.go
+//	near the quota, also inside the window    server/maintenance/nospace/room_history.go
 //	in a maintenance task                     compactAndWait in server/maintenance/executor/workers.go
 //	with --like=etcd, on etcd's schedule      server/api/likeetcd/compactor.go
 package autocompact

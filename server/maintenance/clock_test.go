@@ -22,7 +22,9 @@ func (lonelyLeader) Now() time.Time                 { return time.Now() }
 func (lonelyLeader) IsLeader() bool                 { return true }
 func (lonelyLeader) LeaderChanged() <-chan struct{} { return nil }
 func (lonelyLeader) Figures(context.Context) []*schedulepb.Figures {
-	return []*schedulepb.Figures{{Member: 1, Name: "m1", IsLeader: true}, {Member: 2, Name: "m2", Unhealthy: health.NoAnswer}}
+	return []*schedulepb.Figures{
+		{Member: 1, Name: "m1", IsLeader: true}, {Member: 2, Name: "m2", Unhealthy: health.NoAnswer},
+	}
 }
 func (lonelyLeader) Members() []uint64           { return []uint64{1, 2} }
 func (lonelyLeader) Alarms() []*pb.AlarmMember   { return nil }

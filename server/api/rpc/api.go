@@ -253,8 +253,8 @@ type Maintenance interface {
 	// HashKV returns the hash of the history up to rev, where 0 means the current revision. The header contains
 	// the store's revision at the time of the call.
 	HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error)
-	// Snapshot returns the current database. If compact is set, the copy contains no free pages. The caller must close it.
-	// version is the storage version, such as "3.7.0".
+	// Snapshot returns the current database. If compact is set, the copy contains no free pages. The caller must
+	// close it. version is the storage version, such as "3.7.0".
 	Snapshot(ctx context.Context, compact bool) (snap maintenance.Snapshot, version string, err error)
 	// MoveLeader blocks until target is the leader. The errors are raftnode.ErrNotLeader and raftnode.ErrBadTransferee.
 	MoveLeader(ctx context.Context, target uint64) error

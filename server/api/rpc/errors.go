@@ -21,8 +21,8 @@ var (
 	ErrStreamSort              = apierror.ErrStreamSort
 	ErrStreamRevisionFilter    = apierror.ErrStreamRevisionFilter
 
-	// Errors of locks and elections. The table of package apierror does not contain them, so clients get exactly these texts, with the
-	// code Unknown.
+	// Errors of locks and elections. The table of package apierror does not contain them, so clients get exactly
+	// these texts, with the code Unknown.
 	ErrLockExpired   = errors.New("mutex: session is expired")
 	ErrNotElected    = errors.New("election: not leader")
 	ErrNoneElected   = errors.New("election: no leader")

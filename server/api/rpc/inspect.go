@@ -8,7 +8,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
-// Inspect shows the internal state of this member. Its errors are gRPC statuses, or those in the table of package apierror.
+// Inspect shows the internal state of this member. Its errors are gRPC statuses, or those in package apierror.
 // Requests are passed as the client has sent them, except that a range without key and end is replaced by the range of all
 // keys. Implementations choose and enforce the limits on the size of responses.
 type Inspect interface {

@@ -33,7 +33,7 @@ func (m *Executor) Account() *schedulepb.Account {
 }
 
 func (m *Executor) report(a mvcc.Account) *schedulepb.Account {
-	state, compactable := m.member.State, m.view.compactable()
+	state, compactable := m.member.State, m.view.Compactable()
 	keep := maintenance.InForce(m.schedule.Now(), m.view.Flags()).GetRecover().GetKeepRevisions()
 	if keep > 0 && !m.view.Retained(m.view.Now()).Configured { // it is the retention of a recovery
 		compactable = max(compactable, state.Store.Revision()-keep)
@@ -87,11 +87,11 @@ func (m *Executor) forecast(ctx context.Context) {
 	for routine.Sleep(ctx, forecast.Interval) == nil {
 		policy := room.FlagsFor(of.Settings.Policy())
 		keep, least := of.Settings.Retention(), of.Settings.MinRetention()
-		if now := m.room.enabled(); now != packs {
+		if now := m.room.Enabled(); now != packs {
 			series, packs = nil, now
 		}
 		a := store.Account(ctx)
-		own := m.room.figures(a)
+		own := m.room.Figures(a)
 		own.Disk, disk = max(own.Disk, disk), own.Disk // a copy or another program may need the space for a moment
 		situation := m.situation(a, own).AtLimit()
 		quota := situation.Quota
@@ -99,7 +99,7 @@ func (m *Executor) forecast(ctx context.Context) {
 			least = 0
 		}
 		file := forecast.File{
-			Situation: situation, Verdict: m.room.decide(situation.Member), Packs: packs,
+			Situation: situation, Verdict: m.room.Decide(situation.Member), Packs: packs,
 			Prefix: func() string { return a.MostHistory(inspect.FirstPart) },
 			Room:   quota - a.File + of.State.Backend.ReusableBytes(),
 			Window: keep.Period,
@@ -111,7 +111,7 @@ func (m *Executor) forecast(ctx context.Context) {
 			file.Window = cmp.Or(least, file.Window)
 		}
 		if file.Window > 0 && of.Compactor == nil && !m.view.PlainLog() { // otherwise, the member may have no samples
-			file.FirstExpiry = m.room.untilExpired(file.Window, func(int64) bool { return true })
+			file.FirstExpiry = m.room.UntilExpired(file.Window, func(int64) bool { return true })
 		}
 		series = series.Add(forecast.Point{
 			Used: float64(used), Data: float64(a.Data),

@@ -64,10 +64,10 @@ func (v *clusterView) IsLeader() bool                 { return v.node.IsLeader()
 func (v *clusterView) LeaderChanged() <-chan struct{} { return v.node.LeaderChanged() }
 func (v *clusterView) PlainLog() bool                 { return v.state.Cluster.PlainLog() }
 func (v *clusterView) Alarms() []*pb.AlarmMember      { return v.alarms.list() }
-func (v *clusterView) hasLeader() bool                { return v.node.Lead() != 0 }
+func (v *clusterView) HasLeader() bool                { return v.node.Lead() != 0 }
 
-// answers reports whether another member answers a call.
-func (v *clusterView) answers(ctx context.Context, id uint64) bool { return v.peers.Answers(ctx, id) }
+// Answers reports whether another member answers a call.
+func (v *clusterView) Answers(ctx context.Context, id uint64) bool { return v.peers.Answers(ctx, id) }
 
 func (v *clusterView) Members() []uint64 {
 	var ids []uint64
@@ -180,7 +180,7 @@ func AskFigures(ctx context.Context, through network, m membership.Member) *sche
 	}
 	conn, err := through.Conn(m.ID)
 	if err != nil {
-		return &schedulepb.Figures{Unhealthy: health.NoAnswer} // there is no connection, because the member was just added or removed
+		return &schedulepb.Figures{Unhealthy: health.NoAnswer} // the member was just added or removed
 	}
 	figures, err := peerpb.NewPeerClient(conn).Figures(ctx, &schedulepb.FiguresRequest{})
 	switch {
@@ -218,8 +218,8 @@ func (v *clusterView) Retained(now time.Time) maintenance.Retained {
 	return r
 }
 
-// compactable returns the newest revision that is compacted, or that the retention allows to compact.
-func (v *clusterView) compactable() int64 {
+// Compactable returns the newest revision that is compacted, or that the retention allows to compact.
+func (v *clusterView) Compactable() int64 {
 	return max(v.Retained(v.Now()).Revision, v.state.Store.CompactRevision())
 }
 

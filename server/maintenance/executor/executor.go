@@ -25,6 +25,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/maintenance/backups"
+	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -131,7 +132,7 @@ type Executor struct {
 	agent     *maintenance.Agent
 	plainLog  plainLogSwitch
 	plain     *plainSchedule
-	room      *roomMaker
+	room      *nospace.RoomMaker
 
 	// Plan starts these parts.
 	compactor   routine.Loop
@@ -162,9 +163,10 @@ func (m *Executor) Plan() {
 func (m *Executor) Loops() []func(context.Context) {
 	loops := []func(context.Context){
 		m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader,
-		m.room.defragment, m.room.trim, m.forecast, m.heal, m.logSettings,
+		m.forecast, m.heal, m.logSettings,
 		m.repairSchedule, m.logAlone,
 	}
+	loops = append(loops, m.room.Loops()...)
 	if compact := m.member.Compactor; compact != nil {
 		loops = append(loops, func(ctx context.Context) { compact(ctx, m.compactions) })
 	}
@@ -203,6 +205,9 @@ func (m *Executor) OpenRuns() (open int64) {
 	}
 	return open
 }
+
+// Room returns the part that keeps the file of this member below its quota.
+func (m *Executor) Room() *nospace.RoomMaker { return m.room }
 
 // Backups returns the worker that takes the backups of this member.
 func (m *Executor) Backups() *backups.Worker { return m.backups }

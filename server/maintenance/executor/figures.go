@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
@@ -51,11 +52,9 @@ type memberFigures struct {
 	disk       dataDisk
 	space      *quota.DiskSpace
 	account    func() *schedulepb.Account
-	fitsIn     func() time.Duration
-	retentions func() []int64                   // see Executor.enoughRetentions
+	room       *nospace.RoomMaker
 	forecast   atomic.Pointer[forecast.Warning] // nil if there is none
 	writesWait func() bool                      // see Member.WritesWait
-	waitsFor   func() string                    // see Executor.WritesWaitFor
 	logStall   func() error                     // see Member.LogStall
 	stalledFor func() time.Duration             // see Member.LogStalledFor
 	logSync    func() time.Duration             // see Member.LogSync
@@ -74,7 +73,7 @@ type memberFigures struct {
 	}
 }
 
-// read returns the current figures. Do not call it before m.agent is set.
+// read returns the current figures. Do not call it before m.agent and m.room are set.
 func (m *memberFigures) read() *schedulepb.Figures {
 	// Check for a running compaction before reading the sizes. If there is none, the sizes already show all the space that the last
 	// compaction has freed.
@@ -103,17 +102,17 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		f.Forecast = warning.Text
 	}
 	if len(m.state.Alarms.List(pb.AlarmType_NOSPACE)) > 0 {
-		f.FitsIn, f.EnoughRetentions = int64(m.fitsIn()), m.retentions()
+		f.FitsIn, f.EnoughRetentions = int64(m.room.FitsIn()), m.room.EnoughRetentions()
 	}
 	if m.writesWait != nil && m.writesWait() {
-		f.WritesWaitFor = m.waitsFor()
+		f.WritesWaitFor = m.room.WritesWaitFor()
 	}
 	if m.writeRate != nil {
 		f.WriteRate = m.writeRate()
 	}
 	f.Settings = m.settings.Report()
 	f.Retention = describeRetention(m.settings)
-	f.ShortenedRetention = m.shortenedRetention()
+	f.ShortenedRetention = m.room.ShortenedRetention()
 	f.LogKept, f.LogLimit = m.node.KeptLog()
 	paced := m.pace.Stats()
 	f.Debt = paced.Debt

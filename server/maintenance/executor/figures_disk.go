@@ -4,8 +4,8 @@ import (
 	"math"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
 )
 
 // dataDisk is the disk with the database.
@@ -24,25 +24,13 @@ func (d dataDisk) freeBytes() (int64, error) {
 	return free, err
 }
 
-// fullDisk returns the disk with too little free space for writes, or nil if there is none.
-func fullDisk(space *quota.DiskSpace) *schedulepb.FullDisk {
-	if space.Full() != nil {
-		space.Measure() // a compaction may just have ended
-	}
-	d := space.Full()
-	if d == nil {
-		return nil
-	}
-	return &schedulepb.FullDisk{Path: d.Dir, Free: d.FreeBytes, Needed: d.NeededBytes}
-}
-
 // fullDisk returns the disk that keeps this member from storing writes, or nil. A member that has no room for the state
 // of the leader cannot catch up, so it counts as full, and the others continue without it.
 func (m *memberFigures) fullDisk(applied uint64, free int64) *schedulepb.FullDisk {
 	if needed := m.peers.RoomForState(applied); free >= 0 && free < needed {
 		return &schedulepb.FullDisk{Path: m.disk.dir, Free: free, Needed: needed, ForState: true}
 	}
-	return fullDisk(m.space)
+	return nospace.FullDisk(m.space)
 }
 
 // DiskFull reports whether a disk keeps this member from storing writes. It uses the last measurement, so that it also

@@ -32,7 +32,7 @@ func (m healed) Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome
 	}
 	return m.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_REBUILD, Reason: reason, Work: maintenance.WorkerFunc(work),
-		HasLeader: m.view.hasLeader, PlainLog: m.view.PlainLog, Busy: m.view.busy,
+		HasLeader: m.view.HasLeader, PlainLog: m.view.PlainLog, Busy: m.view.busy,
 	})
 }
 

@@ -22,7 +22,7 @@ import (
 // repairSchedule runs after each start, until this member's schedule is known to be behind that of no other member.
 func (m *Executor) repairSchedule(ctx context.Context) {
 	for pause := time.Second; routine.Sleep(ctx, pause) == nil; {
-		if m.view.PlainLog() || !m.view.hasLeader() {
+		if m.view.PlainLog() || !m.view.HasLeader() {
 			continue
 		}
 		longest, complete := m.longestSchedule(ctx)

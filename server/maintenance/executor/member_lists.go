@@ -56,7 +56,7 @@ func (m *Executor) checkMembers(ctx context.Context, all []*schedulepb.Figures) 
 // here, least of all on that of another program, and accepts the learner. The removal of such a member makes the lists
 // equal, because the members that lack it refuse that change.
 func (m *Executor) listDifferences(ctx context.Context, all []*schedulepb.Figures) (found []string) {
-	if !m.view.hasLeader() {
+	if !m.view.HasLeader() {
 		return nil
 	}
 	lists := make([][]*pb.Member, len(all))

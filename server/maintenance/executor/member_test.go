@@ -30,6 +30,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
@@ -177,6 +178,7 @@ func (m *testMember) view(t *testing.T) *clusterView {
 		commits: lifetime.CommitStall{Backend: m.state.Backend, Limit: time.Minute},
 		limit:   quota.Limit{Size: m.state.Backend.QuotaBytes},
 	}
+	own.room = nospace.NewRoomMaker(nospace.Member{Config: own.cfg, Settings: own.settings})
 	return &clusterView{id: self, clock: time.Now, state: m.state, node: m, peers: m, own: own}
 }
 

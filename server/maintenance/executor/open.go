@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/peers"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/maintenance/backups"
+	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 )
@@ -58,9 +59,8 @@ func (m *Executor) openFigures() {
 	m.figures = &memberFigures{
 		id: of.ID, cfg: of.Config, clock: of.Clock, state: of.State, alarms: m.alarms,
 		node: of.Node, peers: of.Transport, votes: of.Votes, healer: of.Healer,
-		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account, fitsIn: m.fitsIn,
-		retentions: m.enoughRetentions,
-		writesWait: of.WritesWait, waitsFor: m.WritesWaitFor, logStall: of.LogStall, expiring: of.Expiring,
+		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account,
+		writesWait: of.WritesWait, logStall: of.LogStall, expiring: of.Expiring,
 		refusedClients: of.RefusedClients,
 		stalledFor:     of.LogStalledFor,
 		logSync:        of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
@@ -127,12 +127,12 @@ func (m *Executor) openPlainLog() {
 
 func (m *Executor) openRoom() {
 	of := m.member
-	m.room = &roomMaker{
-		id: of.ID, cfg: of.Config, flags: of.Config.Upkeep.Policy(), logger: of.Logger,
-		state: of.State, view: m.view, limit: of.Limit, settings: of.Settings, disk: m.figures.disk, pace: of.Pace,
-		schedule: m.schedule, compactions: m.compactions, agent: m.agent, workers: m.workers, space: of.Space,
-		wakeDefrag: make(chan struct{}, 1), wakeTrim: make(chan struct{}, 1),
-	}
+	m.room = nospace.NewRoomMaker(nospace.Member{
+		ID: of.ID, Config: of.Config, State: of.State, Limit: of.Limit, Settings: of.Settings, Space: of.Space,
+		Dir: of.Dir.Snap, FreeBytes: m.figures.disk.freeBytes, Pace: of.Pace, Logger: of.Logger,
+		Executor: roomSteps{clusterView: m.view, agent: m.agent, workers: m.workers, last: map[uint64]lastFigures{}},
+	})
+	m.figures.room = m.room
 }
 
 func (m *Executor) openRestorer() {
@@ -143,7 +143,7 @@ func (m *Executor) openRestorer() {
 		Backend: r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport,
 		Images: of.Images, Histories: m.histories, Agent: m.agent, Logger: of.Logger, Busy: m.view.busy,
 		Propose: of.Log.Propose, Pause: &r.LoadNanos, UntilStopping: of.UntilStopping,
-		RequestTimeout: of.Config.RequestTimeout(), Admit: m.room.admitRestore, Figures: m.view.Figures,
+		RequestTimeout: of.Config.RequestTimeout(), Admit: m.room.AdmitRestore, Figures: m.view.Figures,
 		Inherit: m.backups.Inherit, AwaitTask: m.awaitTask,
 	})
 }

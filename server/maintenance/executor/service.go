@@ -96,7 +96,7 @@ func (m *EtcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, e
 	deadline, _ := ctx.Deadline()
 	outcome, err := m.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: "requested by a client",
-		HasLeader: m.view.hasLeader, PlainLog: m.view.PlainLog,
+		HasLeader: m.view.HasLeader, PlainLog: m.view.PlainLog,
 		Busy: m.view.busy, GoesOn: true,
 		Work: maintenance.WorkerFunc(func(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 			return m.workers.defragment(pace.Until(ctx, deadline), task, report)

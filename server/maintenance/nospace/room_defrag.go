@@ -1,4 +1,4 @@
-package executor
+package nospace
 
 import (
 	"context"
@@ -27,24 +27,24 @@ const (
 )
 
 // defragment defragments this member whenever that is due, until ctx ends.
-func (r *roomMaker) defragment(ctx context.Context) {
+func (r *RoomMaker) defragment(ctx context.Context) {
 	var growth growthRate
 	var compaction awaitedCompaction
 	var last *schedulepb.Outcome
-	maxWait := maintenance.DefaultTiming(r.cfg.ElectionTimeout).Lease
+	maxWait := maintenance.DefaultTiming(r.Config.ElectionTimeout).Lease
 	for range r.polls(ctx, r.wakeDefrag) {
-		size := r.limit.Size()
+		size := r.Limit.Size()
 		target := r.limits().Target()
 		write := r.wanted.Swap(0)
 		perSecond := growth.perSecond(size)
 		var v room.Verdict
 		var own room.Member
-		if target > 0 && !room.Idle(size+write, target) && len(r.view.Alarms()) == 0 {
-			own = r.figures(r.state.Store.Account(ctx))
+		if target > 0 && !room.Idle(size+write, target) && len(r.Executor.Alarms()) == 0 {
+			own = r.Figures(r.State.Store.Account(ctx))
 			own.Write, own.Growth = write, perSecond
-			v = r.decide(own)
+			v = r.Decide(own)
 		}
-		compacted := r.state.Store.CompactRevision()
+		compacted := r.State.Store.CompactRevision()
 		r.failed.Store(compaction.waited(v, compacted) >= maxWait)
 		if !v.Due.Defragment || r.uselessAfter(last) {
 			continue
@@ -64,15 +64,15 @@ func (r *roomMaker) defragment(ctx context.Context) {
 			r.failed.Store(true)
 			_ = routine.Sleep(ctx, failureRest) // the loop checks ctx
 		default:
-			_ = routine.Sleep(ctx, roomPollInterval)
+			_ = routine.Sleep(ctx, lookInterval)
 		}
 	}
 }
 
-func (r *roomMaker) uselessAfter(last *schedulepb.Outcome) bool {
-	a := r.state.Store.Parts()
+func (r *RoomMaker) uselessAfter(last *schedulepb.Outcome) bool {
+	a := r.State.Store.Parts()
 	return room.UselessCopy(last, &schedulepb.Figures{
-		File: r.limit.Size(), InUse: a.File - a.Free, CompactRevision: r.state.Store.CompactRevision(),
+		File: r.Limit.Size(), InUse: a.File - a.Free, CompactRevision: r.State.Store.CompactRevision(),
 		Account: &schedulepb.Account{Data: a.Data, History: a.History},
 	})
 }
@@ -87,21 +87,21 @@ func (e copyError) Unwrap() error { return e.error }
 
 // takeTurn defragments this member as a task, unless another task is open. If the file is full, that task must not
 // delay it for long: a backup or a comparison is asked to give way, and the task of a silent member is ignored.
-func (r *roomMaker) takeTurn(ctx context.Context, reason string, full bool) (*schedulepb.Outcome, error) {
-	s := r.schedule.Now()
+func (r *RoomMaker) takeTurn(ctx context.Context, reason string, full bool) (*schedulepb.Outcome, error) {
+	s := r.State.Schedule.Now()
 	if s.Open == nil {
 		return r.asTask(ctx, reason)
 	}
 	if !full {
 		return nil, errOtherTask
 	}
-	if request := maintenance.RequestWay(s, r.id); request != nil {
-		if err := r.schedule.note(ctx, request); err != nil {
+	if request := maintenance.RequestWay(s, r.ID); request != nil {
+		if err := r.Executor.Note(ctx, request); err != nil {
 			return nil, err
 		}
 	}
 	// A restore may still be applied, and then replaces the database.
-	if s.Open.Member == r.id || s.Open.Kind == schedulepb.Kind_RESTORE {
+	if s.Open.Member == r.ID || s.Open.Kind == schedulepb.Kind_RESTORE {
 		return nil, errOtherTask
 	}
 	silent := r.silentWorker(ctx, s.Open)
@@ -110,21 +110,20 @@ func (r *roomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 	}
 	reason = fmt.Sprintf("defragmenting without a task, because task %d is open and %s %s; %s",
 		s.Open.Sequence, silent, health.NoAnswer, reason)
-	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.id, Reason: reason}
-	if err := r.schedule.note(ctx, event); err != nil {
+	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.ID, Reason: reason}
+	if err := r.Executor.Note(ctx, event); err != nil {
 		return nil, err
 	}
-	r.logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
+	r.Logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
 	return r.work(ctx, nil, func(string, int64, int64) {})
 }
 
 // asTask opens a task for the defragmentation. It does not wait if another task is opened first.
-func (r *roomMaker) asTask(ctx context.Context, reason string) (*schedulepb.Outcome, error) {
+func (r *RoomMaker) asTask(ctx context.Context, reason string) (*schedulepb.Outcome, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	outcome, err := r.agent.Call(ctx, maintenance.Asked{
+	outcome, err := r.Executor.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: reason, Work: maintenance.WorkerFunc(r.work),
-		HasLeader: r.view.hasLeader, PlainLog: r.view.PlainLog, Busy: r.view.busy,
 		Waiting: func(*schedulepb.Task) { cancel(errOtherTask) },
 	})
 	if err != nil && ctx.Err() != nil {
@@ -135,37 +134,37 @@ func (r *roomMaker) asTask(ctx context.Context, reason string) (*schedulepb.Outc
 
 // silentWorker returns the name of the member with the open task if it is silent, and no other member is busy.
 // Otherwise it returns "".
-func (r *roomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) string {
+func (r *RoomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) string {
 	ctx, cancel := context.WithTimeout(ctx, silentAfter)
 	defer cancel()
-	if r.view.answers(ctx, open.Member) {
+	if r.Executor.Answers(ctx, open.Member) {
 		return ""
 	}
 	// The short timeout is for the silent member. The others answer at once.
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), silentAfter/4)
 	defer cancel()
-	members := r.view.Figures(ctx)
+	members := r.Executor.Figures(ctx)
 	at := slices.IndexFunc(members, func(f *schedulepb.Figures) bool { return f.Member == open.Member })
 	busy := slices.ContainsFunc(members, func(f *schedulepb.Figures) bool { return f.Busy != "" })
-	if at < 0 || busy || r.schedule.Now().Open.GetSequence() != open.Sequence {
+	if at < 0 || busy || r.State.Schedule.Now().Open.GetSequence() != open.Sequence {
 		return ""
 	}
 	return maintenance.NameOf(members[at])
 }
 
-func (r *roomMaker) work(
+func (r *RoomMaker) work(
 	ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc,
 ) (*schedulepb.Outcome, error) {
-	if r.schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
+	if r.State.Schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
 		return nil, maintenance.ErrPaused
 	}
-	if r.state.Store.Compacting() {
+	if r.State.Store.Compacting() {
 		report("waiting for the compaction", 0, 0)
-		if err := r.workers.compactAndWait(ctx, r.state.Store.CompactRevision()); err != nil {
+		if err := r.Executor.AwaitCompaction(ctx); err != nil {
 			return nil, err
 		}
 	}
-	outcome, err := r.workers.defragmenter.run(ctx, report)
+	outcome, err := r.Executor.Defragment(ctx, report)
 	if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, backend.ErrReplaced) && !errors.Is(err, backend.ErrBusy) {
 			err = copyError{err}
@@ -176,7 +175,7 @@ func (r *roomMaker) work(
 	return outcome, nil
 }
 
-// growthRate measures how fast the file grows, over at least one roomPollInterval.
+// growthRate measures how fast the file grows, over at least one lookInterval.
 type growthRate struct {
 	at   time.Time
 	size int64
@@ -184,7 +183,7 @@ type growthRate struct {
 }
 
 func (g *growthRate) perSecond(size int64) float64 {
-	if since := time.Since(g.at); since >= roomPollInterval {
+	if since := time.Since(g.at); since >= lookInterval {
 		g.last = float64(max(0, size-g.size)) / since.Seconds()
 		g.at = time.Now()
 		g.size = size

@@ -1,0 +1,90 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
+// roomSteps implements nospace.Executor.
+type roomSteps struct {
+	*clusterView
+	agent   *maintenance.Agent
+	workers *workers
+	last    map[uint64]lastFigures // by member ID
+}
+
+// lastFigures is the last answer of a member. Flags change only with a restart, and thus with the connection. The free
+// disk space changes at any time, so the figures also expire after lastFiguresValidFor.
+type lastFigures struct {
+	figures          *schedulepb.Figures
+	connected, asked time.Time
+}
+
+const lastFiguresValidFor = 10 * time.Second
+
+func (s roomSteps) LastFigures(ctx context.Context) (others []*schedulepb.Figures) {
+	for _, m := range s.state.Cluster.Members() {
+		last := s.last[m.ID]
+		since := s.peers.ActiveSince(m.ID)
+		if !since.IsZero() && (!since.Equal(last.connected) || time.Since(last.asked) >= lastFiguresValidFor) {
+			last.asked = time.Now() // also if it does not answer, so that a member that hangs does not delay each call
+			if f := AskFigures(ctx, s.peers, m); f.File > 0 {
+				last.figures, last.connected = f, since
+			}
+			s.last[m.ID] = last
+		}
+		if last.figures != nil {
+			others = append(others, last.figures)
+		}
+	}
+	return others
+}
+
+func (s roomSteps) Expired(now time.Time, window time.Duration) (rev int64, at time.Time, ok bool) {
+	return s.compactions.Expired(now, window)
+}
+
+func (s roomSteps) Sample(ctx context.Context, now, dropBefore time.Time) error {
+	return s.compactions.Sample(ctx, now, dropBefore)
+}
+
+func (s roomSteps) Compact(ctx context.Context, keep autocompact.Retention, rev int64, why string) error {
+	return ifRetentionUnchanged{s.compactions, keep}.Compact(ctx, rev, why)
+}
+
+// Shorten records its event first, so that no compaction inside the window is without one.
+func (s roomSteps) Shorten(ctx context.Context, keep autocompact.Retention, rev int64, why string) error {
+	if err := s.compactions.confirm(ctx, keep); err != nil {
+		return err
+	}
+	if err := s.Note(ctx, &schedulepb.Event{Kind: schedulepb.Kind_COMPACT, Reason: why}); err != nil {
+		return err
+	}
+	return s.compactions.proposeCompaction(ctx, rev)
+}
+
+func (s roomSteps) AwaitCompaction(ctx context.Context) error {
+	return s.workers.compactAndWait(ctx, s.state.Store.CompactRevision())
+}
+
+func (s roomSteps) Defragment(ctx context.Context, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+	return s.workers.defragmenter.run(ctx, report)
+}
+
+func (s roomSteps) Defragmenting() bool { return s.workers.defragmenter.isRunning() }
+
+func (s roomSteps) Call(ctx context.Context, asked maintenance.Asked) (*schedulepb.Outcome, error) {
+	asked.HasLeader = s.HasLeader
+	asked.PlainLog = s.PlainLog
+	asked.Busy = s.busy
+	return s.agent.Call(ctx, asked)
+}
+
+func (s roomSteps) Note(ctx context.Context, e *schedulepb.Event) error {
+	return s.workers.schedule.note(ctx, e)
+}
