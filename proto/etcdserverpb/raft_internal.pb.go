@@ -426,7 +426,7 @@ type OnlineRestoreRequest struct {
 	// The IDs of the members that have the file. The command is refused unless these are exactly the members of the cluster when it is applied.
 	Members []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
 	// The number of the maintenance task that proposes the command. Unless it is 0, the command is refused if this task
-	// is no longer open. It is set only if all members report Figures.checks_restore_task.
+	// is no longer open.
 	Task          uint64 `protobuf:"varint,4,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,7 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Integrity serves the comparison of the members. Members of etcd, and of Upkeep up to 0.7.0, lack it.
+// Integrity serves the comparison of the members. Members of etcd lack it.
 type IntegrityClient interface {
 	// Digest returns the hashes of the called member's state, as of the log entry that began a maintenance task.
 	Digest(ctx context.Context, in *DigestRequest, opts ...grpc.CallOption) (*DigestResponse, error)
@@ -68,7 +68,7 @@ func (c *integrityClient) Contradict(ctx context.Context, in *ContradictRequest,
 // All implementations must embed UnimplementedIntegrityServer
 // for forward compatibility.
 //
-// Integrity serves the comparison of the members. Members of etcd, and of Upkeep up to 0.7.0, lack it.
+// Integrity serves the comparison of the members. Members of etcd lack it.
 type IntegrityServer interface {
 	// Digest returns the hashes of the called member's state, as of the log entry that began a maintenance task.
 	Digest(context.Context, *DigestRequest) (*DigestResponse, error)

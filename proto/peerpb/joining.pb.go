@@ -194,7 +194,7 @@ type JoiningAnswer struct {
 	Left bool `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
 	// Whether the member list contains the caller as a member that has never started.
 	Awaited bool `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"`
-	// The IDs that the cluster has removed, for a caller that is a member of it. Upkeep 0.6.0 and earlier send none.
+	// The IDs that the cluster has removed, for a caller that is a member of it.
 	Removed       []uint64 `protobuf:"varint,10,rep,packed,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -309,7 +309,7 @@ type JoiningMachine struct {
 	Name     string   `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// The random ID of the data directory.
 	Disk string `protobuf:"bytes,4,opt,name=disk,proto3" json:"disk,omitempty"`
-	// The values of --join and --founders. Members send the list only if they are thorough.
+	// The values of --join and --founders.
 	List     []string `protobuf:"bytes,5,rep,name=list,proto3" json:"list,omitempty"`
 	Founders uint32   `protobuf:"varint,6,opt,name=founders,proto3" json:"founders,omitempty"`
 	// Only members have an ID and a cluster.
@@ -318,7 +318,7 @@ type JoiningMachine struct {
 	HasLeader bool   `protobuf:"varint,9,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
 	// Distinguishes clusters with the same ID. It is 0 if the member does not know it.
 	Lineage uint64 `protobuf:"fixed64,10,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	// Whether the member sends its list, follows verify, and sets left. Members of Upkeep 0.3.0 do none of this.
+	// Always set by members, because 0.12.0 reads it.
 	Thorough bool `protobuf:"varint,11,opt,name=thorough,proto3" json:"thorough,omitempty"`
 	// The revision of the member's store.
 	Revision int64 `protobuf:"varint,12,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -335,7 +335,7 @@ type JoiningMachine struct {
 	Survivor uint64 `protobuf:"varint,18,opt,name=survivor,proto3" json:"survivor,omitempty"`
 	// The peer URLs of the members that were left behind. A copy at another address sends none.
 	Former []string `protobuf:"bytes,19,rep,name=former,proto3" json:"former,omitempty"`
-	// For each of the ancestors, the ID of the member that was forced out of it. Upkeep 0.6.0 and earlier send none.
+	// For each of the ancestors, the ID of the member that was forced out of it.
 	Survivors     map[uint64]uint64 `protobuf:"bytes,20,rep,name=survivors,proto3" json:"survivors,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,8 +26,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Joining is a service of its own, because members of earlier releases lack it. Machines that are started with --join
-// use it to found a cluster, to join one, and to find members that have moved.
+// Machines that are started with --join use Joining to found a cluster, to join one, and to find members that have
+// moved.
 type JoiningClient interface {
 	// Ask transfers one question and its answer, in three messages:
 	//
@@ -64,8 +64,8 @@ type Joining_AskClient = grpc.BidiStreamingClient[JoiningMessage, JoiningMessage
 // All implementations must embed UnimplementedJoiningServer
 // for forward compatibility.
 //
-// Joining is a service of its own, because members of earlier releases lack it. Machines that are started with --join
-// use it to found a cluster, to join one, and to find members that have moved.
+// Machines that are started with --join use Joining to found a cluster, to join one, and to find members that have
+// moved.
 type JoiningServer interface {
 	// Ask transfers one question and its answer, in three messages:
 	//

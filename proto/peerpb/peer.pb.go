@@ -161,7 +161,7 @@ func (*UsedTokensResponse) Descriptor() ([]byte, []int) {
 
 type ScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Requests the replicated schedule of the called member instead, without figures. Releases up to 0.8.0 ignore it.
+	// Requests the replicated schedule of the called member instead, without figures.
 	Replicated    bool `protobuf:"varint,1,opt,name=replicated,proto3" json:"replicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -262,7 +262,7 @@ type Hello struct {
 	ClusterId uint64                 `protobuf:"varint,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	From      uint64                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	To        uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	// The version of the sender's program.
+	// The release of the sender.
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	// The term of the last entry in the receiver's log when the receiver last published itself, as known to the sender; 0
 	// if unknown.
@@ -446,7 +446,7 @@ type SnapshotHeader struct {
 	SizeBytes uint64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// The name under which the receiver has requested the image. Empty for raft's state transfers.
 	Image string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
-	// The last chunk has xxh64 instead of sha256.
+	// Always set, because 0.12.0 reads it.
 	UsesXxh64     bool `protobuf:"varint,6,opt,name=uses_xxh64,json=usesXxh64,proto3" json:"uses_xxh64,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -527,7 +527,7 @@ func (x *SnapshotHeader) GetUsesXxh64() bool {
 type SnapshotPosition struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Offset uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
-	// The receiver accepts a transfer with uses_xxh64.
+	// Always set for a transfer, because 0.12.0 reads it.
 	AcceptsXxh64 bool `protobuf:"varint,2,opt,name=accepts_xxh64,json=acceptsXxh64,proto3" json:"accepts_xxh64,omitempty"`
 	// The log of the member hangs. Only set in the answer to a probe, which names no transfer.
 	LogStalled    bool `protobuf:"varint,3,opt,name=log_stalled,json=logStalled,proto3" json:"log_stalled,omitempty"`
@@ -592,8 +592,7 @@ type SnapshotChunk struct {
 	Header *SnapshotHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Offset uint64          `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Data   []byte          `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	// The last chunk has one of these two checksums of the whole file.
-	Sha256        []byte `protobuf:"bytes,4,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// The checksum of the whole file. Set only in the last chunk.
 	Xxh64         []byte `protobuf:"bytes,5,opt,name=xxh64,proto3" json:"xxh64,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -646,13 +645,6 @@ func (x *SnapshotChunk) GetOffset() uint64 {
 func (x *SnapshotChunk) GetData() []byte {
 	if x != nil {
 		return x.Data
-	}
-	return nil
-}
-
-func (x *SnapshotChunk) GetSha256() []byte {
-	if x != nil {
-		return x.Sha256
 	}
 	return nil
 }
@@ -922,7 +914,7 @@ type MembersResponse struct {
 	// The IDs of members that were removed. They must not rejoin.
 	Removed        []uint64 `protobuf:"varint,3,rep,packed,name=removed,proto3" json:"removed,omitempty"`
 	ClusterVersion string   `protobuf:"bytes,4,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
-	// Distinguishes clusters with the same ID. It is 0 if the called member does not know it yet. etcd and Upkeep 0.3.0 do not send it.
+	// Distinguishes clusters with the same ID. It is 0 if the called member does not know it yet. etcd does not send it.
 	Lineage       *uint64 `protobuf:"fixed64,5,opt,name=lineage,proto3,oneof" json:"lineage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1039,13 +1031,12 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12#\n" +
 	"\raccepts_xxh64\x18\x02 \x01(\bR\facceptsXxh64\x12\x1f\n" +
 	"\vlog_stalled\x18\x03 \x01(\bR\n" +
-	"logStalled\"\xa0\x01\n" +
+	"logStalled\"\x8e\x01\n" +
 	"\rSnapshotChunk\x125\n" +
 	"\x06header\x18\x01 \x01(\v2\x1d.upkeep.peerpb.SnapshotHeaderR\x06header\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
-	"\x06sha256\x18\x04 \x01(\fR\x06sha256\x12\x14\n" +
-	"\x05xxh64\x18\x05 \x01(\fR\x05xxh64\"o\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x14\n" +
+	"\x05xxh64\x18\x05 \x01(\fR\x05xxh64J\x04\b\x04\x10\x05\"o\n" +
 	"\fImageRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x1d\n" +

@@ -645,7 +645,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Tokens is a service of its own, because members of earlier releases lack it.
+// Tokens keeps the logins of clients alive on all members.
 type TokensClient interface {
 	// Used reports the simple tokens that clients have used on the calling member, so that they do not expire on the called
 	// one.
@@ -674,7 +674,7 @@ func (c *tokensClient) Used(ctx context.Context, in *UsedTokens, opts ...grpc.Ca
 // All implementations must embed UnimplementedTokensServer
 // for forward compatibility.
 //
-// Tokens is a service of its own, because members of earlier releases lack it.
+// Tokens keeps the logins of clients alive on all members.
 type TokensServer interface {
 	// Used reports the simple tokens that clients have used on the calling member, so that they do not expire on the called
 	// one.

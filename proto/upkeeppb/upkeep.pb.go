@@ -207,7 +207,7 @@ type StatusResponse struct {
 	Log  *Log        `protobuf:"bytes,16,opt,name=log,proto3" json:"log,omitempty"`
 	// The current problems of the cluster, the most severe first. Each is one line with the cause and the remedy.
 	Problems []string `protobuf:"bytes,17,rep,name=problems,proto3" json:"problems,omitempty"`
-	// The kind of each problem, in the same order. Members of earlier releases send none.
+	// The kind of each problem, in the same order. Members of 0.12.0 send none.
 	ProblemKinds []ProblemKind `protobuf:"varint,26,rep,packed,name=problem_kinds,json=problemKinds,proto3,enum=upkeep.v1.ProblemKind" json:"problem_kinds,omitempty"`
 	// Conditions that may be intended, but are mistakes otherwise. Each is one line with the remedy.
 	Notes         []string `protobuf:"bytes,25,rep,name=notes,proto3" json:"notes,omitempty"`
@@ -860,8 +860,8 @@ type RunRequest struct {
 	Kind       schedulepb.Kind         `protobuf:"varint,1,opt,name=kind,proto3,enum=upkeep.schedulepb.Kind" json:"kind,omitempty"`
 	Members    []uint64                `protobuf:"varint,2,rep,packed,name=members,proto3" json:"members,omitempty"`
 	Parameters []*schedulepb.Parameter `protobuf:"bytes,3,rep,name=parameters,proto3" json:"parameters,omitempty"`
-	// The timeout of the run, including waiting times. 0 and exactly one hour both mean the default: the run fails after
-	// an hour, but a run other than a recovery first lets its open task finish.
+	// The timeout of the run, including waiting times. 0 means the default: the run fails after an hour, but a run
+	// other than a recovery first lets its open task finish.
 	Timeout int64 `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// A pause refuses all runs. With this field, a backup then begins as a task without a run and without a timeout. The
 	// call fails if it cannot begin at once.
@@ -1423,7 +1423,7 @@ type GetPolicyResponse struct {
 	Flags *schedulepb.Policy `protobuf:"bytes,3,opt,name=flags,proto3" json:"flags,omitempty"`
 	// The policy that was set. Missing parts are taken from the flags.
 	Set *schedulepb.Policy `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
-	// Whether the called member knows these parts of a policy. Releases up to 0.8.0 accept them, but ignore them.
+	// Always set, because upkeepctl 0.12.0 reads it.
 	KnowsRetentionAndQuota bool `protobuf:"varint,5,opt,name=knows_retention_and_quota,json=knowsRetentionAndQuota,proto3" json:"knows_retention_and_quota,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache

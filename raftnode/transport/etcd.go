@@ -222,7 +222,7 @@ func (s *service) receiveFromEtcd(_ context.Context, m *raftpb.Message, database
 func (s *service) storeFromEtcd(handler raftnode.Handler, m *raftpb.Message, database io.Reader) error {
 	r := s.transport.receiver
 	epoch, _, err := r.begin(&peerpb.SnapshotHeader{
-		Hello: &peerpb.Hello{From: m.GetFrom()}, Id: rand.Text(), SizeBytes: unknownSize, UsesXxh64: true,
+		Hello: &peerpb.Hello{From: m.GetFrom()}, Id: rand.Text(), SizeBytes: unknownSize,
 	}, m.GetSnapshot().GetMetadata().GetIndex(), 0)
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
@@ -24,13 +23,15 @@ func FuzzSnapshotChunks(f *testing.F) {
 		}
 		return all
 	}
-	sum := sha256.Sum256([]byte("database"))
+	whole := newChecksum()
+	whole.Write([]byte("database"))
+	sum := whole.Sum(nil)
 	header := &peerpb.SnapshotHeader{Id: "a", SizeBytes: 8}
-	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{Offset: 4, Data: []byte("base"), Sha256: sum[:]}))
-	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{Header: header, Offset: 4, Data: []byte("base"), Sha256: sum[:]}))
+	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{Offset: 4, Data: []byte("base"), Xxh64: sum}))
+	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{Header: header, Offset: 4, Data: []byte("base"), Xxh64: sum}))
 	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")},
 		&peerpb.SnapshotChunk{Header: &peerpb.SnapshotHeader{Id: "b", SizeBytes: 1 << 63, Image: "i"}}, &peerpb.SnapshotChunk{Offset: 1 << 63}))
-	f.Add(frames(&peerpb.SnapshotChunk{Header: &peerpb.SnapshotHeader{Id: "a"}, Sha256: []byte{1}}, &peerpb.SnapshotChunk{Sha256: sum[:]}))
+	f.Add(frames(&peerpb.SnapshotChunk{Header: &peerpb.SnapshotHeader{Id: "a"}, Xxh64: []byte{1}}, &peerpb.SnapshotChunk{Xxh64: sum}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		disk := vfs.NewMem()
 		if err := disk.MkdirAll("snap", 0o700); err != nil {
@@ -57,17 +58,17 @@ func FuzzSnapshotChunks(f *testing.F) {
 				}
 				epoch = begun
 			}
-			if epoch == 0 || r.write(epoch, chunk) != nil || len(checksumOf(chunk)) == 0 {
+			if epoch == 0 || r.write(epoch, chunk) != nil || len(chunk.Xxh64) == 0 {
 				continue
 			}
-			installing, err := r.finish(epoch, checksumOf(chunk))
+			installing, err := r.finish(epoch, chunk.Xxh64)
 			if err != nil {
 				continue
 			}
 			content, err := vfs.ReadFile(disk, installing.file)
-			hash := newChecksum(&peerpb.SnapshotHeader{UsesXxh64: len(checksumOf(chunk)) != sha256.Size})
+			hash := newChecksum()
 			hash.Write(content)
-			if err != nil || !bytes.Equal(hash.Sum(nil), checksumOf(chunk)) || uint64(len(content)) != installing.size {
+			if err != nil || !bytes.Equal(hash.Sum(nil), chunk.Xxh64) || uint64(len(content)) != installing.size {
 				t.Errorf("accepted a file of %d bytes that does not match the announced checksum or size: %v", len(content), err)
 			}
 			r.end(installing, nil)

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"crypto/sha256"
 	"testing"
 	"time"
 
@@ -65,7 +64,7 @@ func TestSentMessagesDoNotChange(t *testing.T) {
 	k = &keeper{}
 	watchdog := time.NewTimer(time.Minute)
 	defer watchdog.Stop()
-	w := &chunkWriter{peer: p, ctx: t.Context(), stream: k, hash: sha256.New(), sums: sums{}, watchdog: watchdog,
+	w := &chunkWriter{peer: p, ctx: t.Context(), stream: k, hash: newChecksum(), sums: sums{}, watchdog: watchdog,
 		throttle: newThrottle(&p.transport.config)}
 	for i := range byte(3) {
 		image := make([]byte, chunkBytes)

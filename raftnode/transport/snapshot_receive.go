@@ -171,7 +171,7 @@ func (r *receiver) begin(header *peerpb.SnapshotHeader, index, offset uint64) (e
 		}
 		r.mu.transfer = &transfer{
 			id: header.Id, image: header.Image, from: header.Hello.GetFrom(), path: path, final: final,
-			size: header.SizeBytes, hash: newChecksum(header), file: file,
+			size: header.SizeBytes, hash: newChecksum(), file: file,
 		}
 	}
 	r.mu.transfer.hasStream = true
@@ -449,7 +449,7 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 		if err := arrives(chunk.Offset + uint64(len(chunk.Data))); err != nil {
 			return err
 		}
-		if len(checksumOf(chunk)) > 0 {
+		if len(chunk.Xxh64) > 0 {
 			break
 		}
 		if chunk, err = stream.Recv(); err == io.EOF {
@@ -458,7 +458,7 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 			return err
 		}
 	}
-	if installing, err = r.finish(epoch, checksumOf(chunk)); err != nil {
+	if installing, err = r.finish(epoch, chunk.Xxh64); err != nil {
 		return err
 	}
 	err = s.install(handler, m, header.Image, installing.file)

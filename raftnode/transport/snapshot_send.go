@@ -136,7 +136,7 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 		return err
 	}
 	header := &peerpb.SnapshotHeader{
-		Hello: p.transport.hello(p.id), Message: encoded, SizeBytes: uint64(s.Size),
+		Hello: p.transport.hello(p.id), Message: encoded, SizeBytes: uint64(s.Size), UsesXxh64: true,
 		Id:    fmt.Sprintf("%x-%x-%s", p.transport.config.ID, s.Index, rand.Text()),
 		Image: image,
 	}
@@ -201,9 +201,7 @@ func (p *peer) snapshotAttempt(
 		return 0, 0, stalled(until, ctx, err)
 	}
 	from = position.Offset
-	header = proto.CloneOf(header) // tracing may still read the one that was sent
-	header.UsesXxh64 = position.AcceptsXxh64
-	hash, err := sent.at(header, from)
+	hash, err := sent.at(from)
 	if err != nil {
 		return from, from, err
 	}
@@ -303,7 +301,7 @@ func (w *chunkWriter) flush(last bool) error {
 	}
 	chunk := &peerpb.SnapshotChunk{Header: w.header, Offset: w.position - uint64(len(w.buffer)), Data: w.buffer}
 	if last {
-		setChecksum(chunk, w.hash)
+		chunk.Xxh64 = w.hash.Sum(nil)
 	}
 	if err := w.throttle.wait(w.ctx, len(w.buffer)); err != nil {
 		return err

@@ -1,8 +1,6 @@
 package transport
 
 import (
-	"context"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,18 +15,7 @@ import (
 // alteringService changes one byte of the first transfer that it receives.
 type alteringService struct {
 	*service
-	acceptsXXH64 bool
-	last         atomic.Pointer[peerpb.SnapshotChunk]
-}
-
-func (s *alteringService) SnapshotOffset(
-	ctx context.Context, header *peerpb.SnapshotHeader,
-) (*peerpb.SnapshotPosition, error) {
-	position, err := s.service.SnapshotOffset(ctx, header)
-	if err == nil && !s.acceptsXXH64 {
-		position.AcceptsXxh64 = false
-	}
-	return position, err
+	first atomic.Pointer[peerpb.SnapshotChunk]
 }
 
 func (s *alteringService) Snapshot(stream peerpb.Peer_SnapshotServer) error {
@@ -42,40 +29,36 @@ type alteringStream struct {
 
 func (s alteringStream) Recv() (*peerpb.SnapshotChunk, error) {
 	chunk, err := s.Peer_SnapshotServer.Recv()
-	if err == nil && s.service.last.Swap(chunk) == nil {
+	if err == nil && s.service.first.CompareAndSwap(nil, chunk) {
 		chunk.Data[0] ^= 1
 	}
 	return chunk, err
 }
 
-// The sender uses a checksum that the receiver knows, and repeats a transfer that does not match it.
+// The sender repeats a transfer that does not match its checksum.
 func TestChecksumOfTransfer(t *testing.T) {
-	for _, accepts := range []bool{false, true} {
-		t.Run(fmt.Sprint("XXH64=", accepts), func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				network := memnet.New(1)
-				a, b := start(t, network, 1, nil), start(t, network, 2, nil)
-				b.stopServer()
-				listener, err := network.Host(hostOf(2)).Listen(2380)
-				if err != nil {
-					t.Fatal(err)
-				}
-				receiver := &alteringService{service: &service{transport: b.Transport}, acceptsXXH64: accepts}
-				b.server = grpc.NewServer()
-				peerpb.RegisterPeerServer(b.server, receiver)
-				b.served.Go(func() { b.server.Serve(listener) })
-				connect(a, b)
+	virtual.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		a, b := start(t, network, 1, nil), start(t, network, 2, nil)
+		b.stopServer()
+		listener, err := network.Host(hostOf(2)).Listen(2380)
+		if err != nil {
+			t.Fatal(err)
+		}
+		receiver := &alteringService{service: &service{transport: b.Transport}}
+		b.server = grpc.NewServer()
+		peerpb.RegisterPeerServer(b.server, receiver)
+		b.served.Go(func() { b.server.Serve(listener) })
+		connect(a, b)
 
-				img := randomImage(3*chunkBytes + 17)
-				a.SendSnapshot(snapshotOf(1, 2, 5, img))
-				if !outcome(t, a, time.Minute) {
-					t.Fatal("the transfer was reported as failed")
-				}
-				checkInstalled(t, b, 5, img.data)
-				if last := receiver.last.Load(); (last.Xxh64 != nil) != accepts || (last.Sha256 != nil) == accepts {
-					t.Errorf("the last chunk has the XXH64 %x and the SHA-256 %x", last.Xxh64, last.Sha256)
-				}
-			})
-		})
-	}
+		img := randomImage(3*chunkBytes + 17)
+		a.SendSnapshot(snapshotOf(1, 2, 5, img))
+		if !outcome(t, a, time.Minute) {
+			t.Fatal("the transfer was reported as failed")
+		}
+		checkInstalled(t, b, 5, img.data)
+		if !receiver.first.Load().Header.UsesXxh64 {
+			t.Error("the header lacks a field that 0.12.0 reads")
+		}
+	})
 }

@@ -114,13 +114,10 @@ func compacted(in PlanInput, minInterval int64) bool {
 const longDeletion = 10 * time.Second
 
 // deletingMuch returns a message if a member has been deleting compacted revisions for at least longDeletion, and "" otherwise. The job began
-// by the member's own clock, so its age is measured by this clock, too. Members with an earlier release do not send their time.
-func deletingMuch(now time.Time, f *schedulepb.Figures) string {
-	if f.Time != 0 {
-		now = time.Unix(0, f.Time)
-	}
+// by the member's own clock, so its age is measured by this clock, too.
+func deletingMuch(f *schedulepb.Figures) string {
 	for _, j := range f.Jobs {
-		if j.Job == JobCompaction && now.Sub(time.Unix(0, j.Since)) >= longDeletion {
+		if j.Job == JobCompaction && time.Duration(f.Time-j.Since) >= longDeletion {
 			return NameOf(f) + " is still deleting compacted revisions"
 		}
 	}
@@ -161,7 +158,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 	p.NextAt, p.Blocked = backOff(d.in, schedulepb.Kind_DEFRAG, f.Member)
 	p.Blocked = cmp.Or(p.Blocked, lacksDisk(f))
 	if p.Blocked == "" && d.in.Run == nil {
-		p.Blocked = deletingMuch(d.in.Now, f)
+		p.Blocked = deletingMuch(f)
 	}
 	if f.IsLeader && d.waits != "" && p.Blocked == "" {
 		p.Blocked = fmt.Sprintf("the leader goes last, after %s", d.waits)

@@ -150,7 +150,7 @@ func silence(members []*schedulepb.Figures, f *schedulepb.Figures) time.Duration
 // untilStable returns how much longer the leader must stay connected to a learner before the learner may be promoted, or 0.
 func (m *memberSteps) untilStable(learner *schedulepb.Figures) time.Duration {
 	for _, c := range m.leader.Contacts {
-		if c.Member != learner.Member || c.Connected == 0 && c.Silent == 0 { // a leader of an earlier release reports neither
+		if c.Member != learner.Member {
 			continue
 		}
 		needed := stableAfter

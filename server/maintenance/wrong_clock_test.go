@@ -42,7 +42,7 @@ func TestWrongClocks(t *testing.T) {
 		{name: "the one that asked is behind", ahead: []time.Duration{0, time.Hour, time.Hour}, want: []string{"m0 -1h0m0s the others'"}},
 		{name: "two of five", ahead: []time.Duration{0, time.Hour, 0, -time.Minute, 0}, want: []string{"m1 1h0m0s the others'", "m3 -1m0s the others'"}},
 		{name: "one of two", ahead: []time.Duration{0, time.Hour}, want: []string{"m1 1h0m0s that of m0, and no majority of the clocks agrees"}},
-		{name: "an earlier release", ahead: []time.Duration{0, 0, unknown}},
+		{name: "a member of etcd", ahead: []time.Duration{0, 0, unknown}},
 		{name: "only one sends its time", ahead: []time.Duration{0, unknown, unknown}},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -72,7 +72,7 @@ func (l Leases) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse
 		})
 		return resp, err
 	})
-	if err == nil && resp.Header == nil { // the leader runs an earlier release, which sends no header
+	if err == nil && resp.Header == nil { // the leader runs etcd, which sends no header
 		resp.Header = &pb.ResponseHeader{Revision: before}
 	}
 	return resp, err

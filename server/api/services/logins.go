@@ -25,8 +25,8 @@ type Tokens struct {
 	Peers   peers.Connector
 }
 
-// Announce tells the other members which tokens were used on this one. It ignores errors: members that run etcd or an earlier release do not
-// have this call, and a member that is unreachable is told in the next round.
+// Announce tells the other members which tokens were used on this one. It ignores errors: members that run
+// etcd do not have this call, and a member that is unreachable is told in the next round.
 func (t Tokens) Announce(ctx context.Context) {
 	for used := range routine.Each(ctx, t.Auth.Renewed()) {
 		r := &peerpb.UsedTokens{}

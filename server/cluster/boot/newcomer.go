@@ -279,9 +279,7 @@ func (n *newcomer) ask(ctx context.Context, to address) joining.Answer {
 	result.Cluster = a.From.ClusterId
 	result.Lineage = a.From.Lineage
 	result.HasLeader = a.From.HasLeader
-	if a.From.ClusterId != 0 {
-		result.HidesList, result.LostLog = !a.From.Thorough, a.From.MemberId == 0
-	}
+	result.LostLog = a.From.ClusterId != 0 && a.From.MemberId == 0
 	if !to.unlisted || a.From.HasLeader { // otherwise, the machines in the list may have agreed on other founders since then
 		result.Founded = joining.ToSet(a.Founded)
 	}

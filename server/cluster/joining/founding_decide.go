@@ -36,7 +36,6 @@ type Answer struct {
 	Lineage   uint64 // 0 if it is unknown
 	HasLeader bool
 	LostLog   bool // the member has lost its log, and waits for a majority
-	HidesList bool // the member runs a release that does not send its list
 	Founded   Set  // the set with which the cluster was founded, if the asking machine belongs to it and has not started yet
 }
 
@@ -111,15 +110,15 @@ func (s Self) Decide(answers []Answer) Decision {
 // screenCallers removes the answers of callers whose cluster this machine was not told to join. A member calls the address of a lost machine for
 // some time, whoever has this address by then. So a caller counts only if it has the same list and the same secret.
 //
-// It is uncertain what the operator means if the caller's list is unknown, or contains all machines of this one's. This machine then neither joins
-// the caller nor founds a cluster, and doubts contains the reasons.
+// It is uncertain what the operator means if the caller's list contains all machines of this one's. This machine then
+// neither joins the caller nor founds a cluster, and doubts contains the reasons.
 func (s Self) screenCallers(answers []Answer) (kept []Answer, doubts []string) {
 	for _, a := range answers {
 		switch {
 		case !a.Caller, a.Err != nil && !a.Stranger, a.Cluster != 0 && slices.Equal(a.List, s.List):
 			kept = append(kept, a)
 		case a.Cluster == 0:
-		case a.HidesList || !slices.ContainsFunc(s.List, func(machine string) bool { return !slices.Contains(a.List, machine) }):
+		case !slices.ContainsFunc(s.List, func(machine string) bool { return !slices.Contains(a.List, machine) }):
 			doubts = append(doubts, fmt.Sprintf("%s, a member of cluster %s, expects a member at the address of this machine. To join that cluster, "+
 				"add %[1]s to --join. To found another one, give it a --join-token-file of its own", a.Entry, strconv.FormatUint(a.Cluster, 16)))
 		}

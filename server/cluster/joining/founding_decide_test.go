@@ -48,7 +48,6 @@ func TestDecide(t *testing.T) {
 		"a caller has another secret":   {answers: called(func(a *Answer) { *a = Answer{Caller: true, Err: silent.Err, Stranger: true} }), action: Found},
 		"a caller does not answer":      {answers: called(func(a *Answer) { *a = Answer{Entry: "x", Caller: true, Err: silent.Err} }), problem: "x"},
 		"a caller has a longer list":    {answers: called(func(a *Answer) { a.List = append(list[:3:3], "m9:2380") }), problem: "add m9:2380 to --join"},
-		"a caller of an older release":  {answers: called(func(a *Answer) { a.HidesList = true }), problem: "add m9:2380 to --join"},
 		"a stranger beside its cluster": {answers: []Answer{fresh("0"), meant(true), member("2", 8, true)}, action: Join},
 		"only a stranger has a leader":  {answers: []Answer{fresh("0"), meant(false), member("2", 8, true)}, problem: "m2:2380 belongs to cluster 8"},
 		"two lineages": {

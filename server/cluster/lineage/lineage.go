@@ -11,7 +11,7 @@
 //	restored from it again       derived from the last lineage     members of the last restore may still run
 //	copied to another place      derived from the list in --join   the copies start one by one, too
 //
-// A member without a lineage sends none, and accepts all. That is what members of etcd and of Upkeep 0.3.0 do. A member that is new, or has
+// A member without a lineage sends none, and accepts all. That is what members of etcd do. A member that is new, or has
 // just replaced such a program, learns the lineage from the members that accept it; see selfcheck.Checker.LearnLineage.
 //
 // The lineage is stored in a file of each member, and not in the replicated state. Programs that do not know it could not keep it there.

@@ -30,7 +30,7 @@ import (
 //   - it was down, disconnected or lagging when m published the position, and has not caught up since;
 //   - m's directory is a copy that was made after the last publication. To make this unlikely, m publishes its position once a minute while
 //     there are writes;
-//   - it runs etcd or an earlier version, which send no positions.
+//   - it runs etcd, which sends no positions.
 //
 // A single sender without the position can cause a loss, if its messages reach m before those of the other members. If it becomes the
 // leader with m's vote, the acknowledged writes that it lacks are lost. Also, m may have lost the record of its own vote, and vote twice in

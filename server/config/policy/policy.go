@@ -23,7 +23,7 @@ const DefaultKeepCount = 7
 
 // DropDefaultCount removes a limit on the number of backups that nobody has chosen, if there is another limit.
 func DropDefaultCount(b *schedulepb.BackupPolicy) {
-	// A client of an earlier release changes the count, but not the field that calls it the default.
+	// A stored policy may have another count, although its field still calls the count the default.
 	if b.GetKeepCountIsDefault() && b.KeepCount == DefaultKeepCount && (b.KeepAge > 0 || b.KeepBytes > 0) {
 		b.KeepCount, b.KeepCountIsDefault = 0, false
 	}

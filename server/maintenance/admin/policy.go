@@ -2,8 +2,6 @@ package admin
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -40,9 +38,6 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		if maintenance.FollowsFlags(policy.Backup) && !maintenance.FollowsFlags(s.Schedule.Now().Policy.GetBackup()) {
 			return nil, bad("%s", s.Backups.CheckDestination("")) // only a restore may leave it to the flags
 		}
-		if err := suitRule(policy.Defrag, members); err != nil {
-			return nil, err
-		}
 		if resp.Trials, err = s.tryPolicy(resp.Policy, members); err != nil {
 			return nil, err
 		}
@@ -63,21 +58,6 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		resp.Remarks = append(resp.Remarks, roomRemarks(resp.Before, in)...)
 	}
 	return resp, nil
-}
-
-// suitRule keeps the figures for the gain out of a policy while a member does not know them. As the leader, this member
-// would never defragment. A client sends the default rule along with any other setting, so that rule is translated.
-func suitRule(p *schedulepb.DefragPolicy, members []*schedulepb.Figures) error {
-	earlier := slices.IndexFunc(members, func(f *schedulepb.Figures) bool { return f.File > 0 && f.Account == nil })
-	switch {
-	case earlier < 0 || !strings.Contains(p.GetRule(), "gain"):
-	case p.Rule == policy.DefaultDefragRule:
-		p.Rule = strings.NewReplacer("gain_share", "fragmented", "gain", "free").Replace(p.Rule)
-	default:
-		return bad("%s does not know gain and gain_share: upgrade it, or use free and fragmented",
-			maintenance.NameOf(members[earlier]))
-	}
-	return nil
 }
 
 // withMembers adds the part about members that the leader would add to a policy in the next moment.

@@ -51,8 +51,8 @@ func cannotFollow(p *schedulepb.Policy, f *schedulepb.Figures) string {
 		return fmt.Sprintf("%s has --like=etcd, and etcd takes the retention and the quota only from its flags: "+
 			"start it with %s", name, flags)
 	case room.IgnoresPolicy(f):
-		return fmt.Sprintf("%s runs etcd or an earlier release, which takes the retention and the quota only from its "+
-			"flags: upgrade it, or make sure that it has %s", name, flags)
+		return fmt.Sprintf("%s runs etcd, which takes the retention and the quota only from its flags: "+
+			"make sure that it has %s", name, flags)
 	case quota > 0 && quota < p.Quota:
 		return fmt.Sprintf("the memory map of %s allows a quota of at most %s: set that, or restart it with "+
 			"--quota-backend-bytes=%d", name, room.QuotaText(quota>>20<<20), p.Quota)

@@ -16,8 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
-// The memory of a cluster is a detail in the outcomes of its backups. So it needs no command of its own, which members
-// of earlier releases would refuse. Such members do not repeat the detail, but it stays in the outcomes of the others.
+// The memory of a cluster is a detail in the outcomes of its backups. So it needs no command of its own.
 
 // memoryOf returns the cluster's record of its place in the history of its backups.
 func memoryOf(s *schedule.State, clusterID uint64) (memory backup.Memory) {

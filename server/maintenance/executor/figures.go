@@ -92,7 +92,8 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		NoSpace: m.alarms.raised(m.id, pb.AlarmType_NOSPACE),
 		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT),
 	}
-	f.KnowsLimits, f.ChecksRestoreTask, f.BacksUpInPause = true, true, true
+	f.KnowsLimits, f.ChecksRestoreTask = true, true // 0.12.0 reads them
+	f.BacksUpInPause = true
 	f.Unconfirmed = m.state.Store.Unconfirmed()
 	f.ChecksItself, f.Damage, f.WantsComparison = m.healer != nil, m.healer.Status(), m.healer.WantsComparison()
 	f.Time = m.clock().UnixNano()

@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 )
@@ -34,10 +32,6 @@ func (m healed) Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome
 		Kind: schedulepb.Kind_REBUILD, Reason: reason, Work: maintenance.WorkerFunc(work),
 		HasLeader: m.view.HasLeader, PlainLog: m.view.PlainLog, Busy: m.view.busy,
 	})
-}
-
-func (m healed) LowerCorrupt(ctx context.Context) error {
-	return m.alarms.lower(ctx, []quota.Alarm{{Member: m.member.ID, Type: pb.AlarmType_CORRUPT}})
 }
 
 func (m healed) CheckInterval() time.Duration {

@@ -66,8 +66,7 @@ func (s integrityService) Contradict(
 	return &peerpb.ContradictResponse{}, nil
 }
 
-// digestOf returns the digest of a member for a task. Both results are nil if the member runs etcd or an earlier
-// release.
+// digestOf returns the digest of a member for a task. Both results are nil if the member runs etcd.
 func (h histories) digestOf(ctx context.Context, id, task uint64) (digest.Digest, error) {
 	ctx, cancel := context.WithTimeout(ctx, digestTimeout)
 	defer cancel()
@@ -88,12 +87,12 @@ func (h histories) digestOf(ctx context.Context, id, task uint64) (digest.Digest
 }
 
 // Heal informs a member that it differs from the majority, and reports whether it rebuilds itself. Beside members of
-// etcd or of earlier releases, it does nothing: they pass on their damage unchecked, so their majority proves less.
+// etcd or with --like=etcd, it does nothing: they pass on their damage unchecked, so their majority proves less.
 func (h histories) Heal(ctx context.Context, differing integrity.Member) bool {
 	const reason = "its data differs from that of the majority"
 	all := h.figures(ctx)
-	isEarlier := func(f *schedulepb.Figures) bool { return f.File > 0 && !f.ChecksItself }
-	if slices.ContainsFunc(all, isEarlier) || !integrity.ChooseWitnesses(all, differing.ID).Convincing {
+	isUnchecked := func(f *schedulepb.Figures) bool { return f.File > 0 && !f.ChecksItself }
+	if slices.ContainsFunc(all, isUnchecked) || !integrity.ChooseWitnesses(all, differing.ID).Convincing {
 		return false
 	}
 	if differing.ID == h.id {

@@ -47,9 +47,6 @@ func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*up
 	if l.state.Cluster.PlainLog() {
 		return nil, proposal.NewPlainLogError(l.state.Cluster)
 	}
-	if err := l.checkMembers(ctx); err != nil {
-		return nil, err
-	}
 	value, err := l.schedule.Propose(ctx, &schedulepb.Command{
 		Time: l.clock().UnixNano(), Action: &schedulepb.Command_SetLimit{SetLimit: change},
 	})
@@ -61,24 +58,6 @@ func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*up
 		return nil, fmt.Errorf("executor: apply returned a %T, want a limit", value)
 	}
 	return &upkeeppb.SetLimitResponse{Limit: limit}, nil
-}
-
-// checkMembers returns an error if a member may run a release that does not support limits. Such a member would not apply the command, and
-// would lack the limit even after an upgrade.
-//
-// The first limit requires an answer from every member. Once a limit exists, all members are known to support limits, so operators can set
-// another limit even if a member is down.
-func (l limiter) checkMembers(ctx context.Context) error {
-	for _, m := range l.ask(ctx, &schedulepb.FiguresRequest{Limits: true}) {
-		switch {
-		case m.Unhealthy == "" && !m.KnowsLimits:
-			return status.Errorf(codes.FailedPrecondition, "member %s runs an earlier release without support for limits: upgrade it first", m.Name)
-		case m.Unhealthy != "" && !l.state.Limits.Active():
-			return status.Errorf(codes.FailedPrecondition, "member %s %s: before the first limit is set, every member must confirm that it "+
-				"supports limits; start this member, or remove it", m.Name, m.Unhealthy)
-		}
-	}
-	return nil
 }
 
 // checkLimit returns an error if the change is invalid.
@@ -197,7 +176,7 @@ func (l limiter) ask(ctx context.Context, r *schedulepb.FiguresRequest) []*sched
 
 func (l limiter) askMember(ctx context.Context, m membership.Member, r *schedulepb.FiguresRequest) *schedulepb.Figures {
 	if m.ID == l.id {
-		return &schedulepb.Figures{KnowsLimits: true}
+		return &schedulepb.Figures{}
 	}
 	conn, err := l.peers.Conn(m.ID)
 	if err != nil {

@@ -281,27 +281,19 @@ func TestRecoverLowersAlarms(t *testing.T) {
 	}
 }
 
-// Setting the first limit requires an answer from every member, because a member that runs an earlier release would not apply the limit.
-func TestFirstLimitNeedsAllMembers(t *testing.T) {
+// A limit may be needed most while a member is down.
+func TestLimitWhileAMemberIsDown(t *testing.T) {
 	m := newTestMember(t)
 	m.add(t, 1, "m1")
 	m.add(t, 2, "m2")
 	l := limiter{id: self, clock: time.Now, state: m.state, schedule: m.schedule(), node: m, peers: m}
 	keys := int64(5)
-	set := func() error {
-		_, err := l.SetLimit(t.Context(), &upkeeppb.SetLimitRequest{Limit: &schedulepb.SetLimit{Prefix: []byte("a/"), Keys: &keys}})
-		return err
+	limit := &schedulepb.SetLimit{Prefix: []byte("a/"), Keys: &keys}
+	if _, err := l.SetLimit(t.Context(), &upkeeppb.SetLimitRequest{Limit: limit}); err != nil {
+		t.Fatal(err)
 	}
-	if err := set(); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "m2") {
-		t.Errorf("m2 does not answer: %v", err)
-	}
-	m.peers[2] = &schedulepb.Figures{File: 1}
-	if err := set(); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "earlier release") {
-		t.Errorf("m2 does not know limits: %v", err)
-	}
-	m.peers[2].KnowsLimits = true
-	if err := set(); err != nil || !m.state.Limits.Active() {
-		t.Errorf("all members know limits: %v", err)
+	if resp, err := l.Limits(t.Context()); err != nil || len(resp.Limits) != 1 || len(resp.Missing) != 1 {
+		t.Errorf("got %v, %v, want one limit, and m2 as missing", resp, err)
 	}
 }
 

@@ -141,7 +141,7 @@ func (p *plainSchedule) defragment(ctx context.Context, task *schedulepb.Task, r
 		return nil, err
 	}
 	done, err := peerpb.NewPeerClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
-	if status.Code(err) == codes.Unimplemented { // etcd and earlier versions of Upkeep do not have this call
+	if status.Code(err) == codes.Unimplemented { // etcd does not have this call
 		before, after, err := p.view.etcd.Defragment(ctx, m)
 		return &schedulepb.Outcome{SizeBefore: before, SizeAfter: after}, err
 	}

@@ -33,8 +33,6 @@ type Cluster interface {
 	Note(ctx context.Context, text string) error
 	// Rebuild rebuilds this member as a maintenance task. The outcome is nil if no task was executed.
 	Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome, error)
-	// LowerCorrupt lowers this member's CORRUPT alarm.
-	LowerCorrupt(ctx context.Context) error
 	// CheckInterval returns the time between two checks of the whole database, or 0 for none.
 	CheckInterval() time.Duration
 }

@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -26,18 +25,8 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	helpers.Go(func() { h.check(ctx) })
-	// Release 0.8.0 raises CORRUPT for a member whose rebuilds fail. That alarm ends with the database. If only the
-	// damage ends, the alarm stays, because a comparison may have raised it for another difference.
-	origin := h.cfg.State.Backend.Origin()
-	inherited := h.mayRebuild() && h.hasSubstitute() && cmp.Or(h.cfg.Repaired, h.damage()) != nil && h.hasAlarm()
-	healed := sync.OnceFunc(func() {
-		if inherited {
-			helpers.Go(func() { h.lowerAlarm(ctx) })
-		}
-	})
 	if damage := h.cfg.Repaired; damage != nil {
 		helpers.Go(func() { h.record(ctx, "the start has replaced a damaged database", damage) })
-		healed()
 	}
 	for ctx.Err() == nil {
 		damage := h.damage()
@@ -52,9 +41,6 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 		h.logDamage(h.Status())
 		helpers.Go(func() { h.record(ctx, "the database is damaged", damage) })
 		h.whileDamaged(ctx)
-		if now := h.cfg.State.Backend.Origin(); now != origin && !now.Defragmented {
-			healed()
-		}
 	}
 }
 
@@ -199,12 +185,5 @@ func (h *Healer) rebuild(ctx context.Context, sources <-chan struct{}) {
 		}
 		pause = min(4*pause, longestPause)
 		next = time.Now().Add(pause)
-	}
-}
-
-// lowerAlarm lowers this member's CORRUPT alarm as soon as there is a leader.
-func (h *Healer) lowerAlarm(ctx context.Context) {
-	for ctx.Err() == nil && h.cluster.LowerCorrupt(ctx) != nil {
-		_ = routine.Sleep(ctx, lookInterval) // the loop checks ctx
 	}
 }

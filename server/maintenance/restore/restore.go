@@ -244,9 +244,9 @@ func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result 
 		r.giveUpStaged(members, prepared.SHA256)
 		return result, err
 	}
-	command := &pb.OnlineRestoreRequest{Sha256: prepared.SHA256, NewestRevision: prepared.Newest, Members: members}
-	if r.allCheckTheTask(ctx) {
-		command.Task = task
+	// This member may stall before the command is in the log, so only apply can tell whether the task is still open.
+	command := &pb.OnlineRestoreRequest{
+		Sha256: prepared.SHA256, NewestRevision: prepared.Newest, Members: members, Task: task,
 	}
 	if ctx.Err() != nil {
 		r.giveUpStaged(members, prepared.SHA256)
@@ -286,13 +286,6 @@ func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result 
 	}
 	_, result.Hash = v.MajorityHash()
 	return result, nil
-}
-
-// allCheckTheTask reports whether every member refuses a command whose task is no longer open. This member may stall
-// at any point before the command is in the log, so only apply can tell. But all members must decide alike.
-func (r *Restorer) allCheckTheTask(ctx context.Context) bool {
-	ignoresIt := func(f *schedulepb.Figures) bool { return !f.ChecksRestoreTask }
-	return r.Figures != nil && !slices.ContainsFunc(r.Figures(ctx), ignoresIt)
 }
 
 // errNotInLog means that the command is not in the log and never will be.
