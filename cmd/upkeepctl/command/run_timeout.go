@@ -15,9 +15,4 @@ func (t *runTimeout) register(cmd *cobra.Command) {
 }
 
 // request returns the value for RunRequest.Timeout.
-func (t *runTimeout) request() int64 {
-	if t.given == time.Hour { // members take exactly one hour for the default, which earlier releases of upkeepctl send
-		return int64(time.Hour + time.Nanosecond)
-	}
-	return int64(t.given)
-}
+func (t *runTimeout) request() int64 { return int64(t.given) }

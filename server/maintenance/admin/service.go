@@ -237,6 +237,7 @@ func (s Service) Run(ctx context.Context, r *upkeeppb.RunRequest) (*upkeeppb.Run
 	value, err := s.Schedule.Propose(ctx, &schedulepb.Command{Time: now.UnixNano(), Action: &schedulepb.Command_OpenRun{
 		OpenRun: &schedulepb.OpenRun{Run: &schedulepb.Run{
 			Kind: r.Kind, Members: r.Members, Parameters: r.Parameters, Deadline: now.Add(timeout).UnixNano(),
+			TimeoutGiven: r.Timeout != 0,
 		}},
 	}})
 	if errors.Is(err, schedule.ErrPaused) && r.Kind == schedulepb.Kind_BACKUP && r.AcceptsTask {
