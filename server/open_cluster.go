@@ -15,7 +15,7 @@ import (
 
 // newSelfCheck returns the Checker that determines whether this process may act under the member's ID. Call it after
 // the log has been read.
-func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
+func (s *Server) newSelfCheck(o *boot.Opened, opts Options) *selfcheck.Checker {
 	c := selfcheck.Config{
 		ID: s.id, ClusterID: s.clusterID, Dir: s.dir, Restarted: o.Restarted, LogEnd: o.End(),
 		Founds: o.Founds(), RebuildFromPeers: s.cfg.RebuildFromPeers,
@@ -27,6 +27,9 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known
+	}
+	if opts.Release == "" {
+		c.PreviousRelease = PreviousRelease
 	}
 	return selfcheck.New(c)
 }

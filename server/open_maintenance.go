@@ -43,6 +43,7 @@ func (s *Server) maintained() executor.Member {
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication,
 		Limit: s.space.Limit, Space: s.space.Disk,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
+		Outdated:      s.selfCheck.Outdated,
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
 		Observer: executor.Observer{

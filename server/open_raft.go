@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -31,7 +32,9 @@ const (
 func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) error {
 	var err error
 	s.transport, err = transport.New(transport.Config{
-		ID: s.id, ClusterID: s.clusterID, Version: Version, EtcdVersion: APIVersion, PeerURLs: s.cfg.PeerURLs(),
+		ID: s.id, ClusterID: s.clusterID, PeerURLs: s.cfg.PeerURLs(),
+		Version: cmp.Or(opts.Release, Version), EtcdVersion: APIVersion,
+		Greeted: s.selfCheck.Greeted, Excludes: s.selfCheck.Excludes,
 		Lineage: s.selfCheck.Lineage, OtherLineage: s.selfCheck.OtherLineage,
 		Downgrading: func() bool { return s.replica.Cluster.Downgrade().Enabled },
 		Correct:     boot.CorrectMembers,

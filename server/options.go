@@ -58,6 +58,8 @@ type Options struct {
 	// OwnsProcess says that nothing but this member runs in the process. The member then runs the garbage collector
 	// after its start, however small its store is.
 	OwnsProcess bool
+	// Release lets Upkeep's own tests imitate another release. The member names it to its peers, and accepts theirs.
+	Release string
 }
 
 // Clients are constructors of clients for other services. They are passed as functions so that only programs that need

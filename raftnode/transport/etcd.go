@@ -80,7 +80,10 @@ func (p *peer) etcdConn() etcdpeer.Conn {
 // caller returns a connection for calls of peerpb.Peer.
 func (p *peer) caller() grpc.ClientConnInterface {
 	if p.stranger.Load() {
-		return strangerConn{}
+		return failingConn{errStranger}
+	}
+	if err := p.excluded(); err != nil {
+		return failingConn{err}
 	}
 	if p.etcd.Open() {
 		return peerConn{p.etcdConn()}

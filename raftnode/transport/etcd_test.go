@@ -24,13 +24,15 @@ import (
 )
 
 // When the member list contains new URLs for a member of etcd, the member may still use the old ones. So its streams must stay open.
-// Closing them would lose the messages in flight.
+// Closing them would lose the messages in flight. It does not matter what the member has run before etcd.
 func TestEtcdKeepsStreamsWhenItsURLsChange(t *testing.T) {
 	disk := vfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	a, err := New(Config{
 		ID: 1, ClusterID: clusterID, EtcdVersion: "3.7.3", FS: disk, SnapDir: "snap",
 		Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("refused") },
+
+		Excludes: func(uint64) error { return errors.New("outdated") },
 	})
 	if err != nil {
 		t.Fatal(err)

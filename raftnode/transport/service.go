@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -73,8 +74,17 @@ type service struct {
 	transport *Transport
 }
 
-// checkHello returns an error if a hello names another cluster or receiver, or if Config.Admit or Config.Recognize refuses it.
+// checkHello returns an error if greet refuses a hello, or if its sender is excluded.
 func (s *service) checkHello(hello *peerpb.Hello) error {
+	if err := s.greet(hello); err != nil {
+		return err
+	}
+	return s.transport.excluded(hello.From)
+}
+
+// greet returns an error if a hello names another cluster or receiver, or if Config.Admit or Config.Recognize refuses
+// it. Otherwise it calls Config.Greeted.
+func (s *service) greet(hello *peerpb.Hello) error {
 	if hello == nil {
 		return errNoHello
 	}
@@ -87,7 +97,13 @@ func (s *service) checkHello(hello *peerpb.Hello) error {
 	if err := s.transport.admit(hello.From); err != nil {
 		return err
 	}
-	return s.recognize(hello)
+	if err := s.recognize(hello); err != nil {
+		return err
+	}
+	if greeted := s.transport.config.Greeted; greeted != nil {
+		greeted(hello.From, hello.Version)
+	}
+	return nil
 }
 
 // recognize returns an error if this member's log has not reached the position that the peer expects. The code is Unavailable, so that the
@@ -109,7 +125,7 @@ func (s *service) Raft(stream grpc.ClientStreamingServer[peerpb.RaftBatch, peerp
 		return err
 	}
 	from := batch.Hello.GetFrom()
-	if err := s.checkHello(batch.Hello); err != nil {
+	if err := s.greet(batch.Hello); err != nil {
 		return err
 	}
 	target := s.transport.target.Load()
@@ -119,6 +135,9 @@ func (s *service) Raft(stream grpc.ClientStreamingServer[peerpb.RaftBatch, peerp
 	s.transport.hint(from, SenderURLs(stream.Context()))
 	if target.handler == nil {
 		return errNotReady
+	}
+	if err := s.transport.excluded(from); err != nil { // after the hint, without which the peer may be unknown
+		return err
 	}
 	if err := stream.SendHeader(metadata.MD{}); err != nil {
 		return err
@@ -150,7 +169,7 @@ func (s *service) Raft(stream grpc.ClientStreamingServer[peerpb.RaftBatch, peerp
 // deliver passes a batch to the node. A sender that was removed from the cluster may not know this yet, and keep its stream open. So
 // deliver checks for each batch whether the sender is still admitted. An error ends the stream.
 func (s *service) deliver(ctx context.Context, handler raftnode.Handler, from uint64, batch *inBatch) error {
-	if err := s.transport.admit(from); err != nil {
+	if err := cmp.Or(s.transport.admit(from), s.transport.excluded(from)); err != nil {
 		return err
 	}
 	if err := batch.unpack(); err != nil {

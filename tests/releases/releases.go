@@ -60,6 +60,17 @@ func Newest(t testing.TB) Release {
 	return all[len(all)-1]
 }
 
+// Named returns the release with a name.
+func Named(t testing.TB, name string) Release {
+	t.Helper()
+	all := All(t)
+	i := slices.IndexFunc(all, func(r Release) bool { return r.Name == name })
+	if i < 0 {
+		t.Fatalf("releases.txt lacks %s", name)
+	}
+	return all[i]
+}
+
 // building keeps parallel tests from compiling into the same directory.
 var building sync.Mutex
 

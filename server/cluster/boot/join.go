@@ -81,7 +81,7 @@ func (b *Boot) joinCluster(ctx context.Context) ([]membership.Member, error) {
 	b.Logger.Info("joining a cluster", zap.String("cluster-id", identity.Hex(b.clusterID)), b.logField())
 	var contacts []membership.Member
 	for _, m := range resp.Members {
-		contacts = append(contacts, membership.Member{ID: m.ID, PeerURLs: m.PeerURLs})
+		contacts = append(contacts, membership.Member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner})
 	}
 	return contacts, b.dir.createLog(b.Disk.Files(), b.id, b.clusterID, nil)
 }

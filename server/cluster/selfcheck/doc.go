@@ -9,6 +9,7 @@
 //	successor.go   one of them was forced to continue alone, so this member must not take writes (with advice.go)
 //	restored.go    they show to which restore of a snapshot this member belongs
 //	duplicate.go   another process answers at this member's addresses, so one of the two runs on a copy of the directory
+//	release.go     they run a release that is too old to work beside this one
 //
 // For example, the directory of m2 is restored from last week's backup. When m2 starts, m1 opens a stream to it. The first message on this
 // stream says that the log of m2 has reached index 5000. But the log of m2 ends at index 3000, so m2 stops before it votes or acknowledges

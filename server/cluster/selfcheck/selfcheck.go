@@ -37,6 +37,8 @@ type Config struct {
 	Logger           *zap.Logger
 	ElectionTimeout  time.Duration
 
+	// PreviousRelease is the oldest release beside which this member works, or "" for any.
+	PreviousRelease string
 	// LookupDelay returns how long it takes to look up the host names of the peers. It may be nil.
 	LookupDelay func() time.Duration
 	// KnownSuccessors is from the data directory.
@@ -66,6 +68,7 @@ type Checker struct {
 	lost     routine.Once // runs LoseLog
 	moved    sync.Once    // runs adviseUpdate
 	refusals refusals
+	releases releases
 	// ownCalls counts the calls that this process has received from its own member ID. Only FindDuplicate makes such calls. If a call does
 	// not increase this number, another process has answered it.
 	ownCalls atomic.Int64
@@ -87,6 +90,8 @@ func New(c Config) *Checker {
 	checker.hold.successors.Store(&c.KnownSuccessors)
 	checker.lineage.Store(c.KnownLineage)
 	checker.log.raise(c.LogEnd)
+	checker.releases.outdated.Store(&map[uint64]string{})
+	checker.releases.mu.greetings = map[uint64]greeting{}
 	return checker
 }
 

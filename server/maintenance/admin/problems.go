@@ -77,6 +77,9 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 	}
 	majority, hasRival := voters/2+1, len(found) > 0
+	if s.Outdated != nil {
+		found = append(found, warnings(s.Outdated())...)
+	}
 	for _, f := range members {
 		if f.Damage != "" {
 			add("the database of %s is damaged: %s", maintenance.NameOf(f), f.Damage)

@@ -38,8 +38,9 @@ type Service struct {
 	Backups             *backups.Worker
 	Restorer            *restore.Restorer
 	PlainLog            PlainLog
-	Rival               func() error // returns an error while there is another cluster beside this one; may be nil
-	LeaderlessAdvice    string       // one more problem while no majority answers; may be empty
+	Rival               func() error  // returns an error while there is another cluster beside this one; may be nil
+	Outdated            func() string // describes the peers whose release is too old; may be nil
+	LeaderlessAdvice    string        // one more problem while no majority answers; may be empty
 	LimitCalls
 	Stopping <-chan struct{} // closed when this member stops
 	// DefaultMembers returns the policy for members that follows from --join, or nil. It may be nil itself.

@@ -75,6 +75,8 @@ type Member struct {
 	Forced bool
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
+	// Outdated describes the peers whose release is too old, or returns "". It may be nil.
+	Outdated func() string
 	// LogStall returns an error while the log has been waiting for its disk for longer than a request may take.
 	LogStall func() error
 	// LogStalledFor, if not nil, returns the length of such a stall.

@@ -35,7 +35,7 @@ func (m *Executor) Service() admin.Service {
 	return admin.Service{
 		MemberID: of.ID, ClusterID: of.ClusterID, Name: of.Config.Name, Node: of.Node, Cluster: of.State.Cluster, View: m.view, Schedule: m.schedule,
 		Planners: m.workers.planners(false), Gather: m.plain.gather, Agent: m.agent, Jobs: m.figures.allJobs, Backups: m.backups, Restorer: m.restorer,
-		PlainLog: m.plainLog, LimitCalls: m.limiter, Stopping: of.Stopping, Rival: of.Rival,
+		PlainLog: m.plainLog, LimitCalls: m.limiter, Stopping: of.Stopping, Rival: of.Rival, Outdated: of.Outdated,
 		LeaderlessAdvice: of.LeaderlessAdvice,
 		DefaultMembers:   m.foundersPolicy,
 		CheckMembers:     m.checkMembers,
