@@ -29,7 +29,6 @@ func Parse(name, text string) (*Lab, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	text = strings.Join(textfile.Lines(text), "\n")
 	p := &parser{file: name, lab: &Lab{Members: 1}, notes: map[string]bool{}, later: map[string]bool{}}
 	for line := range strings.Lines(text) {
 		if m := noteLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil {

@@ -165,4 +165,9 @@ func TestEncodings(t *testing.T) {
 			t.Errorf("%q: %v, %v", saved, l, err)
 		}
 	}
+	for _, saved := range []string{string(wide[2:]), string(wide[:len(wide)-1]), "# Gr\xf6\xdfe\n"} {
+		if _, err := Parse("lab.md", saved); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("%q: %v", saved, err)
+		}
+	}
 }

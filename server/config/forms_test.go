@@ -25,6 +25,12 @@ var forms = []form{
 	{"--max-request-bytes=10 MiB", false, "max-request-bytes: 10485760"},
 	{"--quota-backend-bytes=8,589,934,592", false, "quota-backend-bytes: 8589934592"},
 	{"--quota-backend-bytes=8.589934592e+09", false, "quota-backend-bytes: 8589934592"},
+	{"--max-wals=0x10", false, "max-wals: 16"},
+	{"--max-wals=1_6", false, "max-wals: 16"},
+	{"--max-wals=016", false, "max-wals: 16"},
+	{"max-wals: 1.6e+01", false, "max-wals: 16"},
+	{"--max-wals=1.5", true, "expected a whole number"},
+	{"--snapshot-count=18446744073709551615", false, "snapshot-count: 18446744073709551615"},
 	{"--quota-backend-bytes=8.000", true, "a number of bytes has no fraction"},
 	{"--quota-backend-bytes=0.5GiB", false, "quota-backend-bytes: 536870912"},
 	{"--quota-backend-bytes=0,5GiB", true, "write 1.5GiB or 1500GiB"},
@@ -158,8 +164,10 @@ func TestFileAsSaved(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"name: M\xfcnchen": "UTF-8",
-		"a: &a [*a]":       "possibly because one refers to itself",
+		"name: M\xfcnchen":                        "line 1: the text is neither UTF-8",
+		strings.ReplaceAll(plain, "  ", "\t"):     "line 4 is indented with a tab",
+		strings.ReplaceAll(plain, "  ", "\u00a0"): "line 4 has a no-break space",
+		"a: &a [*a]": "possibly because one refers to itself",
 	} {
 		if _, err := Parse([]string{"--config-file", configFile(t, text)}, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)

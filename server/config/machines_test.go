@@ -13,12 +13,13 @@ func TestFileOfMachines(t *testing.T) {
 	for content, want := range map[string]string{
 		"\ufeffm1\r\nm2\r\n":                   both,
 		"\xff\xfem\x001\x00\n\x00m\x002\x00":   both,
-		"# machines\rm1\rm2":                   both,
 		`"m1", 'm2'`:                           both,
 		"m1;\u00a0m2;":                         both,
 		"---\n- m1\n- m2 # new\n- # m3":        both,
 		"1a.example\n10-0-0-1\n[::2]:1\n::3\n": "10-0-0-1:2380 1a.example:2380 [::2]:1 [::3]:2380",
 
+		"m1 # a\rm2":     `: line 1 ends with only a carriage return`,
+		"m\x001\x00":     `: line 1: the text is neither UTF-8`,
 		"m1\nm2|m3":      `: line 2: "m2|m3" is not a machine`,
 		"m1\n\nm2,2380":  `: line 3: "2380" is not a machine`,
 		"10.0.0.256":     `: line 1: "10.0.0.256" is not a machine`,

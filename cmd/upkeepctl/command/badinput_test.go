@@ -162,10 +162,9 @@ func TestNewNames(t *testing.T) {
 	}
 }
 
-// TestEndpointsFromFile checks a list of endpoints with spaces after the commas and with a byte order mark, as in files
-// saved on Windows.
+// TestEndpointsFromFile checks a list of endpoints with spaces after the commas, and a line end of Windows.
 func TestEndpointsFromFile(t *testing.T) {
-	t.Setenv("ETCDCTL_ENDPOINTS", "\ufeff127.0.0.1:1, 127.0.0.1:2\r")
+	t.Setenv("ETCDCTL_ENDPOINTS", "127.0.0.1:1, 127.0.0.1:2\r")
 	a := &app{connector: connector{streams: streams{out: io.Discard, err: io.Discard}, reasons: &unreachable{}}}
 	root := newRoot(a)
 	if _, err := a.settings(root); err != nil {

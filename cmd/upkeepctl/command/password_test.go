@@ -33,6 +33,15 @@ func TestEmptyNewPassword(t *testing.T) {
 	}
 }
 
+func TestNewPasswordInAWrongEncoding(t *testing.T) {
+	for _, input := range []string{"p\x00w\x00\n\x00", "\xff\xfep\x00w"} {
+		s := &streams{in: strings.NewReader(input)}
+		if got, err := s.newPassword("ann", false); err == nil || !strings.Contains(err.Error(), "UTF-16") {
+			t.Errorf("%q: got %q, %v", input, got, err)
+		}
+	}
+}
+
 func TestAskPasswordOnTerminal(t *testing.T) {
 	terminal, tty, err := pty.Open()
 	if err != nil {

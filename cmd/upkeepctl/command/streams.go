@@ -2,6 +2,7 @@ package command
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/printable"
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // streams are the standard streams of the process.
@@ -96,7 +98,7 @@ func (s *streams) newPassword(user string, interactive bool) (string, error) {
 		if err == nil && password == "" { // allowed, as in etcdctl, but often caused by a failed command before the pipe
 			s.logger().Warn("the new password is empty, because standard input is empty", zap.String("user", user))
 		}
-		return password, err
+		return password, cmp.Or(err, textfile.CheckPassword(password))
 	}
 	password, err := s.secret(fmt.Sprintf("Password of %s: ", user))
 	if err != nil {
@@ -109,7 +111,7 @@ func (s *streams) newPassword(user string, interactive bool) (string, error) {
 	if err == nil && again != password {
 		err = fail(exitBadArgs, errors.New("given passwords are different"))
 	}
-	return password, err
+	return password, cmp.Or(err, textfile.CheckPassword(password))
 }
 
 // standardOutput is the file name that means standard output.

@@ -137,18 +137,15 @@ func readPrefixes(list textfile.Value) (prefixes []string, err error) {
 	return prefixes, nil
 }
 
-// readPassword returns the content of a file, without a byte order mark and the line break at its end. A
-// password may consist of any bytes.
 func readPassword(path string) (string, error) {
 	content, err := textfile.Read(path, textfile.Settings)
 	if err != nil {
 		return "", err
 	}
-	text, err := textfile.Decode(content)
+	text, err := textfile.Password(content)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	text = strings.TrimRight(text, "\r\n")
 	if len(text) == 0 || len(text) > mostPasswordBytes {
 		return "", fmt.Errorf("%s has %d bytes, and a password must have 1 to %d", path, len(text), mostPasswordBytes)
 	}

@@ -10,8 +10,8 @@ import (
 func readText(t testing.TB, text string) (Users, error) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"users": text, "plain": " pass word ", "windows": "\ufeffsecret\r\n", "empty": "\n",
-		"utf16":  "\xff\xfep\x00w\x00\r\x00\n\x00",
-		"latin1": "caf\xe9\n", "binary": "p\x00\x81\x17", "long": strings.Repeat("p", 73)} {
+		"utf16": "\xff\xfep\x00w\x00\r\x00\n\x00", "unmarked": "p\x00w\x00", "truncated": "\xff\xfep\x00w",
+		"latin1": "caf\xe9\n", "binary": "p\x81\x17", "long": strings.Repeat("p", 73)} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +29,7 @@ func TestPasswords(t *testing.T) {
 }
 
 func TestEncodingsOfPasswords(t *testing.T) {
-	for file, want := range map[string]string{"latin1": "caf\xe9", "binary": "p\x00\x81\x17", "utf16": "pw"} {
+	for file, want := range map[string]string{"latin1": "caf\xe9", "binary": "p\x81\x17", "utf16": "pw"} {
 		if users, err := readText(t, "root: {password-file: "+file+"}"); err != nil || users["root"].password != want {
 			t.Errorf("%s: %q, %v", file, users["root"].password, err)
 		}
@@ -58,6 +58,11 @@ var mistakes = map[string]string{
 	"root: {password-file: plain, read: [a]}": "root may read and write all keys",
 	withRoot + "a: {password-file: empty}":    "has 0 bytes, and a password must have 1 to 72",
 	withRoot + "a: {password-file: long}":     "has 73 bytes",
+
+	withRoot + "a: {password-file: unmarked}":  "unmarked: the password contains a zero byte",
+	withRoot + "a: {password-file: truncated}": "truncated: the password contains U+FFFD",
+	withShop + "  read: [/a/,\u00a0/b/]":       "line 4 has a no-break space",
+	withShop + "  read: [/caf\xe9/]":           "line 4: the text is neither UTF-8",
 
 	withShop + "  write:\n  - /shop/\n  - # /cart/\n": "line 6: the list item is not a prefix",
 	withShop + "  read: [~]":                          "line 4: the list item is not a prefix",

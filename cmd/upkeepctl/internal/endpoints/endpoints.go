@@ -53,8 +53,8 @@ var bracketedIPv4 = regexp.MustCompile(`^((?i:https?://)?)\[([0-9.]+)\]`)
 func (s *Source) Find(ctx context.Context) ([]string, error) {
 	if s.domain == "" {
 		found := make([]string, len(s.given))
-		for i, e := range s.given { // a list from a file may contain a byte order mark and spaces
-			found[i] = bracketedIPv4.ReplaceAllString(strings.TrimSpace(strings.Trim(e, "\ufeff")), "$1$2")
+		for i, e := range s.given { // a list from a file may contain spaces
+			found[i] = bracketedIPv4.ReplaceAllString(strings.TrimSpace(e), "$1$2")
 		}
 		return found, nil
 	}
