@@ -8,7 +8,6 @@
 //	POST /start      starts the cluster; the body says what to start, such as "lab/3"
 //	POST /terminal   runs a script in the shell, and streams its output
 //	POST /input      passes typed lines to a running script
-//	POST /plain      runs a line in the syntax of version 0.4.0
 //	POST /complete   returns the words that can end the command line in the body
 //	POST /freeze     ends the recording at this moment
 //	GET  /last-get   returns the last get that was typed in the terminal

@@ -41,7 +41,7 @@ type Tab struct {
 func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	own := map[string]func(context.Context, string, io.Writer) error{
 		"/start": t.start, "/terminal": t.terminal, "/complete": t.complete, "/freeze": t.freeze,
-		"/input": t.input, "/plain": t.plain, "/last-get": t.tellGet,
+		"/input": t.input, "/last-get": t.tellGet,
 	}[r.URL.Path]
 	if own == nil {
 		t.console.ServeHTTP(w, r)

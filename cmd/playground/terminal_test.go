@@ -5,7 +5,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/course/labrun"
 )
@@ -86,17 +85,6 @@ func TestDiffAndUndo(t *testing.T) {
 	u := openTab(t, "")
 	u.types("put k v; snapshot save s.db; del k; diff s.db; echo $?", "deleted k\n  - v\n1\n")
 	u.types("undo $rev && diff 2 && echo equal", "Restored 1 key. The undo is revision 4.\nequal")
-}
-
-func TestPlainLines(t *testing.T) {
-	u := openTab(t, "")
-	out := &screen{user: u}
-	u.runner.ByteTime = time.Hour // plain lines must not pause
-	err := u.plain(t.Context(), `upkeepctl put <a> 1;$rev && printf '\nget <a>\n\n\n' | upkeepctl txn && `+
-		`timeout 0.1 upkeepctl watch b && upkeepctl snapshot save s.db && upkeepctl defrag && write 1 k 1KB`, out)
-	if err != nil || !strings.Contains(out.text, "<a>\n1;1\n") || strings.Count(out.text, "Finished defrag") != 3 {
-		t.Errorf("%s: %v", out.text, err)
-	}
 }
 
 func TestOtherFlagsAndDirectories(t *testing.T) {

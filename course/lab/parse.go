@@ -110,9 +110,6 @@ func (p *parser) take(line string) {
 // Views are the views of the console. "storage" is the view File, scrolled to the index and the tree.
 var Views = []string{"history", "replication", "file", "watchers", "maintenance", "storage"}
 
-// oldViews are the names that views had in earlier versions. The console still accepts them.
-var oldViews = []string{"cluster", "log"}
-
 var kinds = []Kind{Read, Predict, Do, See, Answer, Rescue}
 
 func (p *parser) heading(text string) {
@@ -251,7 +248,7 @@ var (
 func (p *parser) item(line string) bool {
 	s := p.step
 	if m := viewLine.FindStringSubmatch(line); m != nil {
-		if s.View = m[1]; !slices.Contains(Views, s.View) && !slices.Contains(oldViews, s.View) {
+		if s.View = m[1]; !slices.Contains(Views, s.View) {
 			p.fail(p.line, "the console has no view %q; it has %s", s.View, strings.Join(Views, ", "))
 		}
 		return true

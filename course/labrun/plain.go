@@ -16,8 +16,8 @@ type plainKey struct{}
 
 func isPlain(ctx context.Context) bool { return ctx.Value(plainKey{}) != nil }
 
-// RunPlain runs a command in which only quotes have a meaning. A program uses the endpoints, unless it names others.
-func RunPlain(ctx context.Context, sh *shell.Shell, command, endpoints string, out io.Writer) error {
+// runPlain runs a command in which only quotes have a meaning. A program uses the endpoints, unless it names others.
+func runPlain(ctx context.Context, sh *shell.Shell, command, endpoints string, out io.Writer) error {
 	script, err := translate(command, endpoints)
 	if err != nil {
 		fmt.Fprintln(out, err)

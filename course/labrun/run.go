@@ -41,7 +41,7 @@ func (r *Runner) run(ctx context.Context, line string, plain bool, out io.Writer
 		return sh.Run(ctx, line, terminal)
 	}
 	for _, command := range lab.Commands(line) {
-		if err := RunPlain(ctx, sh, command, r.Endpoints(), out); err != nil {
+		if err := runPlain(ctx, sh, command, r.Endpoints(), out); err != nil {
 			return err
 		}
 	}

@@ -5,10 +5,10 @@
 // Anybody can write a link, so parse accepts only requests to the cluster in this tab, of limited number and size.
 
 /**
- * @typedef {{ run: string, plain?: true } | { input: string, to: number } | { wait: number } | { end: number }
+ * @typedef {{ run: string } | { input: string, to: number } | { wait: number } | { end: number }
  *   | { call: { path: string, body: string, user: string, stream: string } }} Step
  *   a script, lines for the script at a position, seconds that pass, the interruption of the step at a position, or a
- *   request of the console. A plain script has the syntax of version 0.4.0.
+ *   request of the console.
  * @typedef {{ seed: number, lesson: string, like: string, build: string, view: string, steps: Step[] }} Link
  *   like says whether the members of a sandbox behave like "etcd" or like "upkeep"
  */
@@ -27,7 +27,6 @@ function number(text, most) {
 function parseStep(kind, text, position) {
   if (text.length > mostStepCharacters) throw new Error(`a step has more than ${mostStepCharacters} characters`);
   if (kind === "sh") return { run: text };
-  if (kind === "run") return { run: text, plain: true };
   if (kind === "input") return { input: text.replace(/^\d+ ?/, ""), to: number(text.split(" ")[0], position - 1) };
   if (kind === "wait") return { wait: number(text, mostSeconds) };
   if (kind === "end") return { end: number(text, position - 1) };
@@ -63,7 +62,7 @@ export function format({ seed, lesson, like, build, view, steps }) {
   if (view) fields.append("view", view);
   for (const step of steps) {
     if ("call" in step) fields.append("call", [step.call.path, step.call.user, step.call.stream, step.call.body].join(" "));
-    else if ("run" in step) fields.append(step.plain ? "run" : "sh", step.run);
+    else if ("run" in step) fields.append("sh", step.run);
     else if ("input" in step) fields.append("input", `${step.to} ${step.input}`);
     else for (const [kind, value] of Object.entries(step)) fields.append(kind, String(value));
   }

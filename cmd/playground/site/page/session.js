@@ -67,8 +67,7 @@ export class Session {
       machine.request(id, { method: "POST", path: "input", body: `${step.to} ${step.input}` });
       machine.pass(usualPatience, step.to);
     } else if ("run" in step) {
-      const call = step.plain ? { path: "plain", body: step.run } : { path: "terminal", body: `${id} ${step.run}` };
-      machine.request(id, { method: "POST", ...call });
+      machine.request(id, { method: "POST", path: "terminal", body: `${id} ${step.run}` });
       machine.pass(longScript.test(step.run) ? longPatience : usualPatience, id);
     } else {
       machine.request(id, { method: "POST", ...step.call });

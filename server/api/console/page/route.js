@@ -1,13 +1,10 @@
 // The current view and its parameters are stored after the "#" of the address, so that the browser's back button works: #/history?prefix=a
 import { useState, useEffect, useCallback } from "./ui.js";
 
-// Earlier names of views, which links and labs may contain.
-const renamed = { cluster: "replication", log: "replication", storage: "file" };
-
 function read() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
-  const part = path === "storage" ? "inside" : ""; // to which the view scrolls
-  return { view: renamed[path] || path, part, query: Object.fromEntries(new URLSearchParams(query)) };
+  const [view, part] = path === "storage" ? ["file", "inside"] : [path, ""]; // the view scrolls to the part
+  return { view, part, query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 // useRoute returns the current route, and the function go(view, query, replace). The view is "" if the address names none.

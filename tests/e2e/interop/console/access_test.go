@@ -53,7 +53,7 @@ func TestFollowerServesConsole(t *testing.T) {
 	leader, follower := members.Leader(), members.Follower()
 	page := browser.Start(t, follower.ClientURL)
 	page.Size(1280, 800, true)
-	page.Open("/console/#/cluster") // the former address of the view Replication, which must still work
+	page.Open("/console/#/replication")
 	page.See("2 of 3 voters")
 	page.See("The cluster tolerates 1 more failure")
 	page.See("its log is not visible here")

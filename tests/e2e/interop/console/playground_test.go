@@ -93,7 +93,7 @@ func BenchmarkPlayground(b *testing.B) {
 	visits := 0
 	visit := func() float64 {
 		visits++
-		page.Open(fmt.Sprintf("%s?visit=%d#seed=7&run=upkeepctl+put+a+1", sitePath, visits))
+		page.Open(fmt.Sprintf("%s?visit=%d#seed=7&sh=upkeepctl+put+a+1", sitePath, visits))
 		return page.Wait("the put", fmt.Sprintf(`location.search === "?visit=%d" && %s.includes("OK") && performance.now()`, visits, lastOutput)).(float64)
 	}
 	first := visit()
@@ -219,8 +219,8 @@ func upload(p tab, backup string) {
 // untrustedLinks opens links that must be refused, or whose text must stay text. The browser fails the test on a request to another origin.
 func untrustedLinks(p tab, downloads string) {
 	for _, link := range [][2]string{
-		{strings.Repeat("&run=status", 1001), "more than 1000 steps"},
-		{"run=" + strings.Repeat("x", 4001), "more than 4000 characters"},
+		{strings.Repeat("&sh=status", 1001), "more than 1000 steps"},
+		{"sh=" + strings.Repeat("x", 4001), "more than 4000 characters"},
 		{"wait=3600&wait=1", "more than an hour"},
 		{"call=" + url.QueryEscape("../elsewhere   {}"), "not a command for the cluster"},
 		{"seed=-1", "not a number"},
@@ -230,7 +230,7 @@ func untrustedLinks(p tab, downloads string) {
 	}
 
 	// A link starts no download, and keeps few files. The typed command comes last, so a download of the link would have begun before it.
-	p.open("#seed=1&run=remove+3" + strings.Repeat("&run=upkeepctl+snapshot+save+link.db+--endpoints+$url1", 5))
+	p.open("#seed=1&sh=remove+3" + strings.Repeat("&sh=upkeepctl+snapshot+save+link.db+--endpoints+$url1", 5))
 	p.run("upkeepctl snapshot save typed.db --endpoints $url1", "Snapshot saved")
 	wait.ForSuccess(p.t, "the download", func() error { _, err := os.Stat(filepath.Join(downloads, "typed.db")); return err })
 	if files, _ := filepath.Glob(filepath.Join(downloads, "link*")); len(files) > 0 {
@@ -241,7 +241,8 @@ func untrustedLinks(p tab, downloads string) {
 	}
 
 	const markup = `<img src=x onerror=document.title=1>`
-	p.Eval(fmt.Sprintf("location.hash = %q", "seed=1&lesson=lab/1&run="+url.QueryEscape("upkeepctl put '"+markup+"' 1 && upkeepctl get --prefix '<'")))
+	script := url.QueryEscape("upkeepctl put '" + markup + "' 1 && upkeepctl get --prefix '<'")
+	p.Eval(fmt.Sprintf("location.hash = %q", "seed=1&lesson=lab/1&sh="+script))
 	p.until("the text of the link", ready+" && "+lastOutput+fmt.Sprintf(".includes(%q)", markup))
 	p.until("the key in the console", inner+`?.body?.textContent.includes("<img")`)
 	if p.Eval(`document.querySelector("#bench img") ?? `+inner+`.querySelector("img")`) != nil {

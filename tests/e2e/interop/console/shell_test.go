@@ -53,9 +53,10 @@ func without(all, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(line string) bool { return slices.Contains(others, line) })
 }
 
-// useKeyboard pastes, answers and interrupts commands after a link of version 0.4.0, and replays it all.
+// useKeyboard pastes, answers and interrupts commands after a link, and replays it all.
 func useKeyboard(p tab) {
-	p.open("#seed=4&run=kill+1&run=advance+until%3Dleader&run=upkeepctl+put+old+a;b&wait=2&run=start+1")
+	p.open("#seed=4&sh=kill+1&sh=advance+until%3Dleader&sh=upkeepctl+put+old+'a;b'+--endpoints+$url2" +
+		"&wait=2&sh=start+1")
 	p.run("# from a guide\n$ etcdctl put a 1\nOK\n$ etcdctl get \\\n  old", "OK\nold\na;b\n")
 	answer := func(kind, want string, lines ...string) {
 		for _, line := range lines {

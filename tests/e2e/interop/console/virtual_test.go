@@ -219,7 +219,7 @@ func TestPictureAfterKill(t *testing.T) {
 		&& [...document.querySelectorAll(".log:not(.off) .entry.committed")].filter((e) => e.textContent.includes("greeting")).length === 2`)
 }
 
-// TestLinkToOpenViewKeepsTimeStopped clicks the link to the view that is open under an earlier name. The address
+// TestLinkToOpenViewKeepsTimeStopped clicks the link to the view that is open under another address. The address
 // changes, but the view must stay as it is: a view that is built again lets time run.
 func TestLinkToOpenViewKeepsTimeStopped(t *testing.T) {
 	origin, path := start(t, "local", "--virtual", "--base-port", strconv.Itoa(ports.FreeWith(t, 10, 20)))
@@ -227,7 +227,7 @@ func TestLinkToOpenViewKeepsTimeStopped(t *testing.T) {
 	page.Size(1280, 800, false)
 	page.Open(path)
 	page.Wait("the page has taken its token from the address", `!!document.querySelector("nav a")`)
-	page.Eval(`location.hash = "#/cluster"`)
+	page.Eval(`location.hash = "#/replication?from=mail"`)
 	page.Click(".player button", "Stop time")
 	command(page, "hold")
 	page.Click("nav a", "Replication")
