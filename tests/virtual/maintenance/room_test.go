@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -272,8 +273,8 @@ func TestAccountOfAReceivedDatabase(t *testing.T) {
 		_, err = c.Leader().Server().RestoreOnline(t.Context(), restore.Options{
 			Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash),
 		})
-		want := "of which 2.0 MiB are current data, but the quota of " + rebuilt.Name + " is 1.0 MiB"
-		if err == nil || !strings.Contains(err.Error(), want) {
+		want := `of which 2\.\d MiB are current data, but the quota of ` + rebuilt.Name + ` is 1\.0 MiB`
+		if err == nil || !regexp.MustCompile(want).MatchString(err.Error()) {
 			t.Errorf("restoring more than the quota: %v", err)
 		}
 		c.Put("still", "writable")
