@@ -181,6 +181,9 @@ func (a *accountant) takeSample(ctx context.Context) {
 	a.last.Store(s)
 }
 
+// TombstoneBytes returns the most that the deletion of all keys adds to the file. It never waits for a commit.
+func (s *Store) TombstoneBytes() int64 { return s.accountant.index.Load().TombstoneBytes() }
+
 // ExpireAccount makes the next call of Account take a new sample, however little the file has changed.
 func (s *Store) ExpireAccount() { s.accountant.expired.Store(true) }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -48,8 +49,15 @@ func (f *fixture) checkAccount() {
 	if err != nil { // some tests damage the database
 		return
 	}
-	for _, c := range last {
+	var tombstones int64
+	for key, c := range last {
 		retire(c, revision.Revision{})
+		if !c.Deletion {
+			tombstones += reserve.Tombstone(len(key))
+		}
+	}
+	if got := f.TombstoneBytes(); got != tombstones {
+		f.t.Errorf("%d bytes are reserved for tombstones, want %d", got, tombstones)
 	}
 	a := f.Account(context.Background())
 	if a.Data-f.backend.StateBytes() != data || a.History != history {
@@ -101,6 +109,27 @@ func TestAccountIsExact(t *testing.T) {
 				f.reopen()
 			}
 			f.checkAccount()
+		}
+	}
+}
+
+// The space that is reserved for tombstones is enough for keys of any length, and not much more than that.
+func TestTombstonesFit(t *testing.T) {
+	for _, lengths := range [][]int{{8}, {80}, {600}, {900}, {1250}, {2010}, {4100}, {20_000}, {8, 3700}, {8, 8, 1900}} {
+		f := newFixture(t, Config{})
+		f.write(func(w *WriteTxn) {
+			for i := 0; f.TombstoneBytes() < 1<<20; i++ {
+				key := fmt.Appendf(nil, "%08d", i)
+				w.Put(append(key, make([]byte, lengths[i%len(lengths)]-len(key))...), nil, 0)
+			}
+		})
+		f.reopen()
+		reserved, before := f.TombstoneBytes(), f.backend.Sizes().Live()
+		f.write(func(w *WriteTxn) { w.DeleteRange([]byte("0"), []byte("1")) })
+		f.reopen()
+		taken := f.backend.Sizes().Live() - before
+		if taken > reserved || taken < reserved/3 || f.TombstoneBytes() != 0 {
+			t.Errorf("keys of %v bytes: %d bytes were reserved, and %d taken", lengths, reserved, taken)
 		}
 	}
 }

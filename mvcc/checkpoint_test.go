@@ -19,6 +19,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
@@ -323,7 +324,7 @@ func TestLastCheckpoint(t *testing.T) {
 }
 
 func TestCheckpointOnSmallDisk(t *testing.T) {
-	for free, fits := range map[int64]bool{20 << 20: true, leastSpare + 1000: false, 1 << 20: false} {
+	for free, fits := range map[int64]bool{20 << 20: true, reserve.Growth + 1000: false, 1 << 20: false} {
 		c := newCheckpointed(t)
 		c.cfg.Checkpoints.Always = true
 		c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) { return free, nil }

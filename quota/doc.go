@@ -34,6 +34,7 @@
 //
 // Upkeep adds the others:
 //
+//	How much must stay free?    internal/reserve, from the measurements of disk_space.go
 //	Is the disk nearly full?    server/maintenance/nospace/disk.go, which raises the same alarm
 //	What would make room?       quota/room
 //	Who acts before an alarm?   server/maintenance/nospace/wait.go and room.go, backend/quota.go

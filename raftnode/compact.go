@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -50,7 +51,7 @@ type trimmer struct {
 	recordedBytes uint64
 	// recording means that a snapshot record is being written. There is at most one at a time.
 	recording bool
-	// failed is the time at which a snapshot record last could not be written.
+	// failed is the time at which a snapshot record last could not be written. It is zero after a success.
 	failed     time.Time
 	unrecorded unrecorded
 
@@ -176,10 +177,7 @@ func (c *trimmer) limitByHold(limit uint64) uint64 {
 // recordInterval returns the size of the log after which another snapshot record is written. It is lower on a small disk, where segments
 // are smaller, so that the space of old segments is released soon.
 func (c *trimmer) recordInterval() uint64 {
-	if c.cfg.WAL.SmallDisk() {
-		return min(snapshotBytes, uint64(c.cfg.WAL.SegmentBytes()))
-	}
-	return snapshotBytes
+	return min(snapshotBytes, c.bound()/reserve.UnrecordedSegments)
 }
 
 // record begins to write a snapshot record if one is due. durable is the index for that record.
@@ -293,6 +291,7 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState, onlyFile b
 		}
 		r.loop.calls.put(func(l *loop) {
 			l.trimmer.recording = false
+			l.trimmer.failed = time.Time{}
 			if err != nil {
 				l.trimmer.failed = time.Now()
 			} else if index >= l.trimmer.recorded {

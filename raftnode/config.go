@@ -77,6 +77,9 @@ type Config struct {
 	// KeepLogBytes is the maximum size of the log that is kept for other members, even if the state is larger. 0 means that only the size
 	// of the state limits it.
 	KeepLogBytes int64
+	// UnrecordedBytes returns the size of the entries after the newest snapshot record from which the member accepts no
+	// further ones; see unrecorded.go. It must not block. If it is nil, there is no limit.
+	UnrecordedBytes func() int64
 	// RequestTimeout limits a proposal or a read whose context has no earlier deadline. 0 means 5 s plus two election timeouts.
 	RequestTimeout time.Duration
 

@@ -132,10 +132,13 @@ func (q *proposalQueue) mayPropose() bool {
 // large write would never fit.
 func (q *proposalQueue) room() int {
 	b := &q.raft.backlog
-	if q.raft.role == raft.StateLeader {
-		return min(proposeBytes, b.window-b.own)
+	switch {
+	case q.raft.role != raft.StateLeader:
+		return min(proposeBytes, b.window-q.inFlightBytes)
+	case b.closed:
+		return 0
 	}
-	return min(proposeBytes, b.window-q.inFlightBytes)
+	return min(proposeBytes, b.window-b.own)
 }
 
 // gather creates entries from the commands at the head of the queue. It returns the entries, the number of commands taken from the queue,

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -8,18 +9,48 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// useSmallDisk opens the WAL again, with segments of 1 MiB for lack of space.
-func useSmallDisk(t *testing.T, cfg *Config) {
-	t.Helper()
-	cfg.WAL.Close()
-	small := wal.Options{FreeBytes: func(string) (int64, error) { return 16 << 20, nil }}
-	var err error
-	if cfg.WAL, cfg.Recovered, err = wal.Open(cfg.StateMachine.(*machine).disk, "data/wal", small); err != nil {
-		t.Fatal(err)
+// boundMiB is the bound of the WAL on a nearly full disk.
+const boundMiB = 4
+
+func useSmallDisk(cfg *Config) { cfg.UnrecordedBytes = func() int64 { return boundMiB << 20 } }
+
+func putMebibyte(ctx context.Context, n *Node) error {
+	req := put("k")
+	req.Put.Value = make([]byte, 1<<20)
+	_, err := n.Propose(ctx, req)
+	return err
+}
+
+// A leader whose database does not commit lets writes wait at the bound, unless it cannot write records at all.
+func TestBoundOfTheLeader(t *testing.T) {
+	for _, recordsFail := range []bool{false, true} {
+		virtual.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1, func(cfg *Config) {
+				useSmallDisk(cfg)
+				if recordsFail {
+					cfg.SaveSnap = func(uint64, uint64, *raftpb.ConfState) error { return syscall.ENOSPC }
+				}
+			})
+			leader := c.leader()
+			writes := func() (n int) {
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+				defer cancel()
+				for n < 3*boundMiB && putMebibyte(ctx, leader.node) == nil {
+					n++
+				}
+				return n
+			}
+			if n := writes(); n != boundMiB {
+				t.Errorf("%d writes were accepted without a commit", n)
+			}
+			leader.sm.persist()
+			if n := writes(); n < boundMiB || (n > boundMiB) != recordsFail {
+				t.Errorf("records fail: %t; %d writes were accepted after a commit", recordsFail, n)
+			}
+		})
 	}
 }
 
@@ -28,7 +59,7 @@ func TestShortFailureOfSnapshotFilesOnSmallDisks(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		c := newCluster(t, 3, func(cfg *Config) {
-			useSmallDisk(t, cfg)
+			useSmallDisk(cfg)
 			cfg.SaveSnap = func(uint64, uint64, *raftpb.ConfState) error {
 				if full.Swap(false) {
 					return syscall.ENOSPC
@@ -39,14 +70,14 @@ func TestShortFailureOfSnapshotFilesOnSmallDisks(t *testing.T) {
 		leader, needed := c.leader(), c.follower()
 		c.halt(1 + 2 + 3 - leader.id - needed.id)
 		full.Store(true)
-		for i := range 2 * unrecordedSegments {
-			req, start := put("k"), time.Now()
-			req.Put.Value = make([]byte, 1<<20)
-			if _, err := leader.node.Propose(t.Context(), req); err != nil || time.Since(start) > 2*time.Second {
+		for i := range 2 * boundMiB {
+			start := time.Now()
+			if err := putMebibyte(t.Context(), leader.node); err != nil || time.Since(start) > 2*time.Second {
 				t.Fatalf("write %d took %v: %v", i, time.Since(start), err)
 			}
 			time.Sleep(200 * time.Millisecond)
 			needed.sm.persist()
+			leader.sm.persist()
 		}
 		if full.Load() {
 			t.Error("no snapshot file has failed")

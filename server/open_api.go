@@ -144,7 +144,7 @@ func (s *Server) rpcDeps() rpc.Deps {
 	return rpc.Deps{
 		Headers:     read,
 		State:       read,
-		Proposer:    s.space.Throttle(grants, s.cfg.RequestTimeout()),
+		Proposer:    grants,
 		Admission:   s.space,
 		KV:          read,
 		LimitedKV:   read,

@@ -4,6 +4,7 @@ import "github.com/upkeep-kv/upkeep/server/metrics"
 
 // observeLevels registers functions that read the current state of the parts at each scrape.
 func (s *Server) observeLevels() {
+	disks := s.space.Disk.Last
 	s.metrics.Observe(metrics.Sources{
 		HasLeader:       func() bool { return s.node.Lead() != 0 },
 		IsLeader:        s.node.IsLeader,
@@ -42,8 +43,10 @@ func (s *Server) observeLevels() {
 		DBPacked:         func() int64 { return s.executor.Account().Packed },
 		SecondsUntilFull: s.executor.SecondsUntilFull,
 
-		DiskFree: s.space.Disk.LeastFreeBytes,
-		DiskFull: s.executor.DiskFull,
+		DiskFree:    func() int64 { return min(disks().Data.Free, disks().Log.Free) },
+		DiskReserve: func() int64 { return disks().Data.Reserve },
+		DiskLow:     func() bool { return disks().Low() != nil },
+		DiskFull:    s.executor.DiskFull,
 
 		ExpiringCertificates:   func() int64 { return int64(len(s.expiry.Warnings())) },
 		CertificateSecondsLeft: s.expiry.SecondsLeft,

@@ -84,7 +84,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		ID: s.id, ClusterID: s.clusterID,
 		WAL: o.WAL, Recovered: o.Recovered, ConfState: confState, Applied: applied, Barrier: barrier,
 		StateMachine: s.replica.Gated(s.gates), Transport: s.raftTransport(s.transport),
-		StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
+		StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes, UnrecordedBytes: s.space.Disk.UnrecordedBytes,
 		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(),
 		NewTicker: opts.NewTicker, PreVote: s.cfg.PreVote,
 		InitialElectionTickAdvance: s.cfg.InitialElectionTickAdvance,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
@@ -54,7 +55,11 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		return err
 	}
 	s.room.Follow(s.replica.Schedule, o.Backend)
-	s.space.Disk.Open(o.Backend, s.replica.Alarms.Raised(nospace.Alarm(s.id)))
+	owed := func() reserve.Needs {
+		others := max(0, len(s.replica.Cluster.Members())-1)
+		return reserve.Needs{Others: int64(others), Tombstones: s.replica.Store.TombstoneBytes()}
+	}
+	s.space.Disk.Open(o.Backend, owed, s.replica.Alarms.Raised(nospace.Alarm(s.id)))
 	s.snapFiles = snapfiles.Keeper{
 		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster,
 		Images: s.images, Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
@@ -96,7 +101,7 @@ func initialMmapBytes(disk Disk, quotaBytes int64) int64 {
 func (s *Server) store() mvcc.Config {
 	c, o, disk, dir := s.cfg, s.observers, s.disk, s.dir
 	checkpoints := mvcc.Checkpoints{
-		Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free,
+		Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free, Needs: s.space.Disk.Needs,
 		LeastChanges: s.limits.CheckpointChanges, Interval: s.limits.CheckpointInterval, Always: !c.likeEtcd(),
 		InPlace: s.boot.InPlace,
 	}

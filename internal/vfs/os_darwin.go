@@ -2,10 +2,11 @@ package vfs
 
 import (
 	"errors"
-	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 )
 
 // datasync syncs the file completely. On macOS, fsync(2) leaves the data in the cache of the disk.
@@ -40,7 +41,7 @@ func FreeBytes(dir string) (int64, error) {
 		return 0, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	if st.Blocks == 0 { // a file system without a size reports no figures at all
-		return math.MaxInt64, nil
+		return reserve.Unknown, nil
 	}
 	return int64(st.Bavail) * int64(st.Bsize), nil
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 )
 
 // TestAvailableBytes uses the values reported by file systems that are rarely available on a test machine.
@@ -22,12 +24,31 @@ func TestAvailableBytes(t *testing.T) {
 		{"disk", unix.Statfs_t{Bsize: 4096, Frsize: 4096, Bavail: 1000}, 4096000},
 		{"directory of a virtual machine's host", unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096, Bavail: 1000}, 4096000},
 		{"without f_frsize", unix.Statfs_t{Bsize: 4096, Bavail: 1000}, 4096000},
-		{"without a limit", unix.Statfs_t{Bsize: 4096, Frsize: 4096, Bavail: math.MaxUint64}, math.MaxInt64},
+		{"without a limit", unix.Statfs_t{Bsize: 4096, Frsize: 4096, Bavail: math.MaxUint64}, reserve.Unknown},
 		{"full", unix.Statfs_t{Bsize: 4096, Frsize: 4096, Blocks: 2000}, 0},
-		{"without a size", unix.Statfs_t{Bsize: 4096, Frsize: 4096}, math.MaxInt64},
+		{"without a size", unix.Statfs_t{Bsize: 4096, Frsize: 4096}, reserve.Unknown},
 	} {
-		if got := availableBytes(&c.st); got != c.want {
+		if got := availableBytes(&c.st, false); got != c.want {
 			t.Errorf("%s: %d bytes, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestRootUsesItsReservedBlocks(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		st     unix.Statfs_t
+		root   bool
+		blocks int64
+	}{
+		{"root", unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC, Bfree: 5096}, true, 1000},
+		{"another user", unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC, Bfree: 5096}, false, 0},
+		{"no reserved blocks", unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC, Bfree: 1100, Bavail: 100}, true, 100},
+		{"another file system", unix.Statfs_t{Type: unix.BTRFS_SUPER_MAGIC, Bfree: 5096}, true, 0},
+	} {
+		c.st.Blocks, c.st.Frsize = 100_000, 4096
+		if got := availableBytes(&c.st, c.root) / 4096; got != c.blocks {
+			t.Errorf("%s: %d blocks, want %d", c.name, got, c.blocks)
 		}
 	}
 }

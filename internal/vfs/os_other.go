@@ -4,14 +4,14 @@ package vfs
 
 import (
 	"errors"
-	"math"
 	"os"
+
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 )
 
 func datasync(f *os.File) error { return f.Sync() }
 
 func allocate(*os.File, int64) error { return errors.ErrUnsupported }
 
-// FreeBytes returns the maximum value, which disables the checks that use it. There is no portable
-// way to determine the free space.
-func FreeBytes(string) (int64, error) { return math.MaxInt64, nil }
+// FreeBytes returns reserve.Unknown. There is no portable way to determine the free space.
+func FreeBytes(string) (int64, error) { return reserve.Unknown, nil }

@@ -58,7 +58,7 @@ func (x *Index) PutSized(
 	before := e.last()
 	prevLease = e.put(rev, lease)
 	e.newest.bytes = uint32(bytes(e.created, e.version))
-	x.ledger.changed(before, e.last())
+	x.ledger.changed(len(key), before, e.last())
 	return e.created, e.version, prevLease
 }
 
@@ -82,7 +82,7 @@ func (x *Index) DeleteSized(key string, rev revision.Revision, bytes int) (prevL
 	before := it.entry.last()
 	prevLease = it.entry.delete(rev)
 	it.entry.newest.bytes = uint32(bytes)
-	x.ledger.changed(before, it.entry.last())
+	x.ledger.changed(len(key), before, it.entry.last())
 	return prevLease, true
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 )
 
 // HeadBytes is the part of a change that counts for Size.Heads. It is the usual size of a page.
@@ -42,6 +44,7 @@ func (c change) size() Size { return SizeOf(int(c.bytes)) }
 type ledger struct {
 	data, history Size
 	blocks        map[int64]*ledgerBlock // by revision / blockRevisions
+	tombstones    int64                  // see Index.TombstoneBytes
 }
 
 // ledgerBlock has the bookings of blockRevisions consecutive revisions, in any order. A booking takes about five bytes:
@@ -75,11 +78,12 @@ func (l *ledger) book(main int64, size Size) {
 }
 
 // changed books the newest change of a key. before is the previous one, or zero if there is none.
-func (l *ledger) changed(before, newest change) {
+func (l *ledger) changed(keyBytes int, before, newest change) {
 	switch {
 	case before == change{}:
 	case !before.deletion():
 		l.data = l.data.Minus(before.size())
+		l.tombstones -= reserve.Tombstone(keyBytes)
 		l.book(newest.main, before.size())
 	case before.main == newest.main: // a compaction keeps a tombstone only if it is the last change of its revision
 		l.book(before.main+1, Size{}.Minus(before.size()))
@@ -89,6 +93,7 @@ func (l *ledger) changed(before, newest change) {
 		l.book(newest.main+1, newest.size())
 	} else {
 		l.data = l.data.Plus(newest.size())
+		l.tombstones += reserve.Tombstone(keyBytes)
 	}
 }
 
@@ -159,17 +164,24 @@ func (x *Index) Sizes(main int64) (data, history, freed Size) {
 	return x.ledger.data, x.ledger.history, x.ledger.freedAt(main)
 }
 
-// Recount computes the results of Sizes from the keys. Call it once after Build, or after Load and Follow, before any
-// other use of the index.
+// TombstoneBytes returns the most that the deletion of all keys adds to the database.
+func (x *Index) TombstoneBytes() int64 {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.ledger.tombstones
+}
+
+// Recount computes the results of Sizes and TombstoneBytes from the keys. Call it once after Build, or after Load and
+// Follow, before any other use of the index.
 func (x *Index) Recount() {
 	x.ledger = newLedger()
 	x.tree.ascend("", false, func(it item) bool {
 		var before change
 		for _, c := range it.entry.history() {
-			x.ledger.changed(before, c)
+			x.ledger.changed(len(it.key), before, c)
 			before = c
 		}
-		x.ledger.changed(before, it.entry.last())
+		x.ledger.changed(len(it.key), before, it.entry.last())
 		return true
 	})
 }

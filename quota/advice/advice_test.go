@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/quota/room"
@@ -27,11 +28,12 @@ func TestTexts(t *testing.T) {
 		a := Alarm{MemberDown: d.HasArg("down"), Paused: d.HasArg("paused"), PlainLog: d.HasArg("plain")}
 		a.Name, a.Revision, a.Rate = "m1", 5000, float64(number("rate", 0)<<10)
 		a.Member = room.Member{
-			Quota: 100 << 20, File: size("file", 100), DiskFree: size("disk", -1),
+			Quota: 100 << 20, File: size("file", 100), DiskFree: reserve.Measured(size("disk", -1), nil),
 			Packed: room.Sizes{data + retained + expired, data + retained, data + retained, data, data},
 		}
 		if d.HasArg("full-disk") {
 			a.Quota = 2 << 30
+			a.Needs.Rewritten = size("rewritten", 0)
 			a.SetDisk(a.DiskFree, &schedulepb.FullDisk{Needed: size("needed", 20)})
 		}
 		a.Account = &schedulepb.Account{Data: data, History: retained + expired, Leases: size("leases", 0)}
@@ -89,7 +91,7 @@ func checkRemedy(t *testing.T, advice Advice) {
 func TestFreeDiskSpaceCountsOnlyIfShort(t *testing.T) {
 	const size = 100 << 20
 	member := func(diskFree int64) room.Member {
-		m := room.Member{Quota: size, File: size, DiskFree: diskFree}
+		m := room.Member{Quota: size, File: size, DiskFree: reserve.Measured(diskFree, nil)}
 		for step := range m.Packed {
 			m.Packed[step] = size
 		}

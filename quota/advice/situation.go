@@ -63,9 +63,7 @@ func LimitsOf(plainLog bool, members ...*schedulepb.Figures) Limits {
 		l.OnlyFlags = l.OnlyFlags || room.IgnoresPolicy(f)
 		l.MinRetention = max(l.MinRetention, time.Duration(f.Settings.GetMinRetention()))
 		mapped = min(mapped, f.Settings.GetMostQuota())
-		if f.DiskFree >= 0 {
-			l.MostQuota = min(l.MostQuota, (f.File+f.DiskFree)/2) // the other half is for a defragmentation
-		}
+		l.MostQuota = min(l.MostQuota, (f.File+room.FreeOf(f))/2) // the other half is for a defragmentation
 	}
 	if !l.OnlyFlags { // a restart makes a new memory map
 		l.MostQuota = min(l.MostQuota, mapped)

@@ -1,25 +1,24 @@
 package room
 
 import (
-	"math"
-
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
 )
 
 // leastDisk is the smallest Member.Disk. Without it, a disk that other programs have filled would make a compaction
 // due for a few bytes.
 const leastDisk = 2 * reserve.Growth
 
-// SetDisk sets the figures of the disk. File must be set. free is negative if it is unknown, and full may be nil.
+// SetDisk sets the figures of the disk. File and Needs must be set. free may be reserve.Unknown, and full may be nil.
 func (m *Member) SetDisk(free int64, full *schedulepb.FullDisk) {
 	m.DiskFree = free
 	m.DiskFull = full != nil
-	m.diskNeeds = full.GetNeeded()
-	if free >= 0 {
-		m.Disk = max(m.File+free-reserve.Growth, leastDisk)
+	if free != reserve.Unknown {
+		// A file that has grown has no free pages. What a compaction rewrites does not count, because it would make the
+		// limit fall with each write.
+		grown := reserve.Needs{Others: m.Needs.Others, Tombstones: m.Needs.Tombstones}
+		m.Disk = max(m.File+reserve.Divide(free, grown).Spare, leastDisk)
 	}
 	if full != nil && free >= full.Needed { // it is the disk of the log, so no step helps
 		m.DiskFree = 0
@@ -30,9 +29,9 @@ func (m *Member) SetDisk(free int64, full *schedulepb.FullDisk) {
 func (m Member) OnDisk() bool { return m.Disk > 0 && (m.Quota <= 0 || m.Disk <= m.Quota) }
 
 // SmallerLimit returns the quota, or the size to which a file can grow on its disk if that is smaller.
-func SmallerLimit(quota, file, diskFree int64) int64 {
-	m := Member{Quota: quota, File: file}
-	m.SetDisk(min(diskFree, math.MaxInt64/2), nil)
+func SmallerLimit(quota, file, diskFree int64, needs reserve.Needs) int64 {
+	m := Member{Quota: quota, File: file, Needs: needs}
+	m.SetDisk(diskFree, nil)
 	if m.OnDisk() {
 		return m.Disk
 	}
@@ -49,7 +48,7 @@ func (m Member) Target() int64 {
 
 // DiskHolds reports whether the disk has space for a copy of the given size.
 func (m Member) DiskHolds(copyBytes int64) bool {
-	return m.DiskFree < 0 || m.DiskFree >= backend.DiskForCopy(copyBytes)
+	return m.DiskFree >= backend.DiskForCopy(copyBytes)
 }
 
 // DiskTakesWrites reports whether a full disk accepts writes again once the content has the given size.
@@ -59,18 +58,15 @@ func (m Member) DiskTakesWrites(content int64) bool {
 		free += m.File - content
 		freed = 0
 	}
-	space := quota.DatabaseSpace{Reusable: freed, Fitting: freed}
-	disk := quota.DatabaseDisk("", free, space, true)
-	disk.NeededBytes += m.extraNeed(content)
-	return m.DiskFree < 0 || !disk.Full()
-}
-
-// extraNeed returns the free space that a disk needs beyond the usual reserve, once the content has the given size. On
-// Btrfs, this is the space for the pages that a compaction rewrites, so it shrinks with the content.
-func (m Member) extraNeed(content int64) int64 {
-	extra := max(0, m.diskNeeds-quota.DatabaseDisk("", 0, quota.DatabaseSpace{}, true).NeededBytes)
-	share := float64(content) / float64(max(m.Packed[Defragment], content, 1))
-	return int64(float64(extra) * share)
+	// Tombstones shrink with the data, and the pages that a compaction rewrites with the whole content.
+	left := func(need, of int64) int64 {
+		return int64(float64(need) * float64(content) / float64(max(of, content, 1)))
+	}
+	return free >= reserve.Divide(free, reserve.Needs{
+		Others: m.Needs.Others, Reusable: freed, Fitting: freed,
+		Tombstones: left(m.Needs.Tombstones, m.Packed[DeleteKeys]),
+		Rewritten:  left(m.Needs.Rewritten, m.Packed[Defragment]),
+	}).Resume
 }
 
 // copyForDisk reports whether a defragmentation is due for the sake of the disk. No write needs it yet, so it must free

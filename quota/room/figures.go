@@ -3,6 +3,7 @@ package room
 import (
 	"cmp"
 
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -15,7 +16,7 @@ func Reported(members []*schedulepb.Figures, recovering bool) Cluster {
 	}
 	c := Cluster{Size: len(members), Recovering: recovering}
 	for _, f := range members {
-		m := Member{Quota: f.Quota, File: f.File, Uncounted: f.Account == nil}
+		m := Member{Quota: f.Quota, File: f.File, Uncounted: f.Account == nil, Needs: NeedsOf(f)}
 		if a := f.Account; a != nil {
 			later := cmp.Or(a.PackedLater, a.PackedData)
 			m.Packed = Sizes{a.Packed, a.PackedRetained, a.PackedRetained, a.PackedData, later}
@@ -23,8 +24,17 @@ func Reported(members []*schedulepb.Figures, recovering bool) Cluster {
 			data := cmp.Or(counted.GetPackedData(), f.InUse)
 			m.Packed = Sizes{f.InUse, f.InUse, f.InUse, data, data}
 		}
-		m.SetDisk(f.DiskFree, f.FullDisk)
+		m.SetDisk(FreeOf(f), f.FullDisk)
 		c.Members = append(c.Members, m)
 	}
 	return c
+}
+
+// FreeOf returns the free space that a member reports for the disk of its database, or reserve.Unknown.
+func FreeOf(f *schedulepb.Figures) int64 { return reserve.Measured(f.DiskFree, nil) }
+
+// NeedsOf returns Member.Needs from the figures of a member.
+func NeedsOf(f *schedulepb.Figures) reserve.Needs {
+	n := f.DiskNeeds
+	return reserve.Needs{Others: n.GetOthers(), Tombstones: n.GetTombstones(), Rewritten: n.GetRewritten()}
 }

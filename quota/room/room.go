@@ -1,6 +1,10 @@
 package room
 
-import "math"
+import (
+	"math"
+
+	"github.com/upkeep-kv/upkeep/internal/reserve"
+)
 
 // These thresholds are percentages of the quota.
 const (
@@ -49,12 +53,12 @@ type Member struct {
 	// Uncounted is set for members of etcd and of early releases, which know only their free pages.
 	Uncounted bool
 	Disk      int64   // the size to which the file can grow on its disk; 0 if it is unknown
-	DiskFree  int64   // negative if it is unknown
+	DiskFree  int64   // may be reserve.Unknown
 	DiskFull  bool    // whether the disk stops the writes
 	Write     int64   // the cost of a write that needs room
 	Growth    float64 // of the file, in bytes per second
-
-	diskNeeds int64 // the free space with which a full disk accepts writes again
+	// Needs determines the reserve of the disk. Only Others, Tombstones and Rewritten are used.
+	Needs reserve.Needs
 }
 
 // Sizes has the size of a file after each Step. For DeleteKeys, it is that without any history or tombstones.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -15,7 +16,7 @@ func member(file int64, packed Sizes) Member {
 	for i := range packed {
 		packed[i] *= mib
 	}
-	return Member{Quota: 100 * mib, File: file * mib, Packed: packed, DiskFree: -1}
+	return Member{Quota: 100 * mib, File: file * mib, Packed: packed, DiskFree: reserve.Unknown}
 }
 
 func (v Verdict) summary() string {
@@ -66,7 +67,12 @@ func TestDecide(t *testing.T) {
 		{"a full disk keeps the retention", onDisk(member(70, Sizes{70, 70, 10, 5, 5}), 14), false,
 			"full, drop history to 5"},
 		{"free pages end its alarm", onDisk(member(80, Sizes{80, 30, 30, 30, 30}), 14), true, "full, compact to 30, fits"},
+		{"tombstones need the free pages", with(member(80, Sizes{80, 50, 50, 50, 50}), func(m *Member) {
+			m.Needs.Tombstones = 45 * mib
+			m.SetDisk(14*mib, &schedulepb.FullDisk{Needed: 65 * mib})
+		}), true, "full, delete keys to 50"},
 		{"a copy frees nothing on Btrfs", with(member(80, Sizes{80, 80, 80, 80, 80}), func(m *Member) {
+			m.Needs.Rewritten = 80 * mib
 			m.SetDisk(100*mib, &schedulepb.FullDisk{Needed: 120 * mib})
 		}), true, "full, delete keys to 80, crowded"},
 		{"a long retention", member(95, Sizes{93, 92, 40, 20, 20}), false, "near, shorten to 40, fits, shorten now"},

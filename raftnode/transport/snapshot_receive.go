@@ -230,7 +230,7 @@ func (r *receiver) checkRoom(size uint64) error {
 		return nil
 	}
 	free, err := r.freeBytes(r.dir)
-	if room := max(0, free-reserve.Last); err == nil && free >= 0 && uint64(room) < size {
+	if room := max(0, free-reserve.Last); err == nil && uint64(room) < size {
 		err = fmt.Errorf("the database has %d bytes, but %s has only room for %d: %w", size, r.dir, room, syscall.ENOSPC)
 	}
 	return err

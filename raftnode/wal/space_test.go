@@ -57,7 +57,7 @@ func TestSmallDisk(t *testing.T) {
 			t.Fatalf("%d bytes are free after entry %d", free, i+9)
 		}
 	}
-	if size := w.SegmentBytes(); !w.SmallDisk() || size < leastSegmentBytes || size > diskBytes/segmentShare {
+	if size := w.SegmentBytes(); size < 1<<20 || size > diskBytes/16 {
 		t.Errorf("segments of %d bytes", size)
 	}
 	if w.Spared() < diskBytes/4 {
@@ -83,8 +83,8 @@ func TestMovedToASmallDisk(t *testing.T) {
 	must(t, w.Close())
 	w, rec, err := Open(fsys, testDir, meteredDisk(fsys, 100<<20))
 	must(t, err)
-	if len(rec.Entries) != 20 || !w.SmallDisk() {
-		t.Errorf("%d entries, small disk: %v", len(rec.Entries), w.SmallDisk())
+	if len(rec.Entries) != 20 || w.SegmentBytes() == DefaultSegmentBytes {
+		t.Errorf("%d entries, segments of %d bytes", len(rec.Entries), w.SegmentBytes())
 	}
 	if files, err := Files(fsys, testDir); err != nil || len(files) != 1 || files[0].Bytes > 10<<20 {
 		t.Errorf("files %v, %v", files, err)

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -20,7 +21,7 @@ import (
 
 const (
 	// leastDiskBytes is the smallest disk for which the manual promises that a quarter fits.
-	leastDiskBytes = 128 << 20
+	leastDiskBytes = reserve.LeastDisk
 	// The smallest disk holds groupsOnDisk groups. A group is the keys that one transaction writes.
 	groupsOnDisk = 200
 	// The retention keeps retainedGroups transactions, and the data has at most mostGroups. Together with the unused

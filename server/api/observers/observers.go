@@ -39,8 +39,9 @@ type Config struct {
 	Working func(kind string, working bool)
 	Event   func(raftnode.Event)
 	Grown   func(fileBytes int64) // called after each commit that enlarged the database file
-	// Quota returns the quota, and DiskFree the free disk space, in bytes.
-	Quota, DiskFree func() int64
+	// Quota returns the quota in bytes, and Disks the last measurement of the disks.
+	Quota func() int64
+	Disks func() *quota.Disks
 }
 
 // Set contains the callbacks for all parts of one member.
@@ -116,7 +117,8 @@ func (o *Set) noteWrites(fileBytes int64) {
 	if o.refused.Swap(refuses) {
 		o.WriteRate.Skip(o.Governor.Written())
 	} else {
-		o.WriteRate.Note(o.Governor.Written(), room.SmallerLimit(o.Quota(), fileBytes, o.DiskFree()))
+		disks := o.Disks()
+		o.WriteRate.Note(o.Governor.Written(), room.SmallerLimit(o.Quota(), fileBytes, disks.Data.Free, disks.Needs))
 	}
 }
 

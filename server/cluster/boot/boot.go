@@ -16,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/hostnames"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -48,6 +49,8 @@ type Options struct {
 	// LogWritten and LogSynced are called after each write and each sync of the log. They may be nil.
 	LogWritten func(bytes int, took time.Duration)
 	LogSynced  func(took time.Duration)
+	// LogNeeds returns what else the disk of the log must hold. It may be nil.
+	LogNeeds func() reserve.Needs
 }
 
 // Boot starts a member. Call CheckFlags and CheckDirectory first; they change nothing. Then call Open, which opens the existing
@@ -194,6 +197,7 @@ func (b *Boot) walOptions() wal.Options {
 		KeepSegments:   keep,
 		SegmentBytes:   b.Disk.LogSegmentBytes,
 		FreeBytes:      b.Disk.Free,
+		Needs:          b.LogNeeds,
 		NoSync:         b.Config.UnsafeNoFsync,
 		NoFill:         b.Disk.NoSync || simdisk.Of(b.dir.WAL) != nil,
 		OnWrite:        b.LogWritten,

@@ -24,11 +24,7 @@ func diskProblems(members []*schedulepb.Figures) (found []string) {
 func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 	d, name := f.FullDisk, maintenance.NameOf(f)
 	if d == nil {
-		if f.File > 0 && f.DiskFree >= 0 && f.DiskFree < reserve.Warning {
-			return fmt.Sprintf("the disk of %s is nearly full, with %s left: free space, "+
-				"because writes are refused before it is full", name, bytesize.Text(f.DiskFree))
-		}
-		return ""
+		return lowDiskProblem(f)
 	}
 	// The difference is named, because both sizes can be equal after rounding.
 	sizes := fmt.Sprintf("%s has %s of free space and needs %s more",
@@ -44,6 +40,20 @@ func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 	}
 	return fmt.Sprintf("the disk of %s is nearly full: %s; "+
 		"free space there, because the other members continue without this one", name, sizes)
+}
+
+// lowDiskProblem returns the warning for a disk that still takes writes, or "".
+func lowDiskProblem(f *schedulepb.Figures) string {
+	d, name := f.LowDisk, maintenance.NameOf(f)
+	switch {
+	case d == nil:
+		return ""
+	case d.LacksInodes:
+		return fmt.Sprintf("the disk of %s has few inodes left: delete other files from the disk of %s, "+
+			"because the member needs new files to release its WAL, to defragment, and to start", name, d.Path)
+	}
+	return fmt.Sprintf("the disk of %s is nearly full, with %s left: free space, "+
+		"because writes are refused before it is full", name, bytesize.Text(d.Free))
 }
 
 // withoutMoreSpace returns the remedy for a member that lacks the space for the leader's file next to its own.

@@ -49,7 +49,6 @@ type memberFigures struct {
 	limit      quota.Limit
 	settings   *room.Settings
 	writeRate  func() float64 // see Member.WriteRate
-	disk       dataDisk
 	space      *quota.DiskSpace
 	account    func() *schedulepb.Account
 	room       *nospace.RoomMaker
@@ -83,10 +82,10 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	// The alarm and its end must use the same size, which includes the changes that wait for the next commit.
 	file := m.state.Backend.QuotaBytes()
 	pending := max(0, file-sizes.File)
-	free, err := m.disk.freeBytes()
+	disks := m.space.Measure() // a compaction may just have ended, or the member that asks may share this disk
 	f := &schedulepb.Figures{
 		Member: m.id, Name: m.cfg.Name, IsLeader: raft.Lead == m.id, IsLearner: m.state.Learner.Load(),
-		File: file, InUse: sizes.Live() + pending, Quota: m.limit.Bytes(), DiskFree: free,
+		File: file, InUse: sizes.Live() + pending, Quota: m.limit.Bytes(),
 		Applied: raft.Applied, Commit: raft.Commit,
 		Revision: m.state.Store.Revision(), CompactRevision: m.state.Store.CompactRevision(),
 		NoSpace: m.alarms.raised(m.id, pb.AlarmType_NOSPACE),
@@ -97,7 +96,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Unconfirmed = m.state.Store.Unconfirmed()
 	f.ChecksItself, f.Damage, f.WantsComparison = m.healer != nil, m.healer.Status(), m.healer.WantsComparison()
 	f.Time = m.clock().UnixNano()
-	f.FullDisk = m.fullDisk(raft.Applied, free)
+	reportDisks(f, disks, m.peers.RoomForState(raft.Applied))
 	f.Account = account
 	if warning := m.warning(); warning != nil && len(m.alarms.list()) == 0 {
 		f.Forecast = warning.Text
@@ -130,8 +129,8 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	job := m.state.Cluster.Downgrade()
 	versionFits := !job.Enabled || job.TargetVersion == m.state.Cluster.Version()
 	f.PlainLog = m.state.Cluster.PlainLog() && m.node.StopsEtcd() == 0 && versionFits
-	if err != nil {
-		f.Unhealthy = "cannot determine the free space of its disk: " + err.Error()
+	if disks.Err != nil {
+		f.Unhealthy = "cannot determine the free space of its disk: " + disks.Err.Error()
 	}
 	if m.logSync != nil {
 		f.LogSync = int64(m.logSync())

@@ -1,41 +1,42 @@
 package executor
 
 import (
-	"math"
-
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/cluster/boot"
-	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
+	"github.com/upkeep-kv/upkeep/quota"
 )
 
-// dataDisk is the disk with the database.
-type dataDisk struct {
-	disk boot.Disk
-	dir  string
-}
-
-// freeBytes returns the free space, or -1 if it is unknown. A file system without figures reports an amount that no
-// disk has.
-func (d dataDisk) freeBytes() (int64, error) {
-	free, err := d.disk.Free(d.dir)
-	if err != nil || free >= math.MaxInt64/2 {
-		return -1, err
+// reportDisks adds a measurement of the disks to the figures. forState is the result of Transport.RoomForState.
+func reportDisks(f *schedulepb.Figures, disks *quota.Disks, forState int64) {
+	f.DiskFree = disks.Data.Free
+	if f.DiskFree == reserve.Unknown {
+		f.DiskFree = -1
 	}
-	return free, err
+	n := disks.Needs
+	f.DiskNeeds = &schedulepb.DiskNeeds{Others: n.Others, Tombstones: n.Tombstones, Rewritten: n.Rewritten}
+	f.FullDisk = fullDisk(disks, forState)
+	f.LowDisk = reportDisk(disks.Low())
 }
 
 // fullDisk returns the disk that keeps this member from storing writes, or nil. A member that has no room for the state
 // of the leader cannot catch up, so it counts as full, and the others continue without it.
-func (m *memberFigures) fullDisk(applied uint64, free int64) *schedulepb.FullDisk {
-	if needed := m.peers.RoomForState(applied); free >= 0 && free < needed {
-		return &schedulepb.FullDisk{Path: m.disk.dir, Free: free, Needed: needed, ForState: true}
+func fullDisk(disks *quota.Disks, forState int64) *schedulepb.FullDisk {
+	if d := disks.Data; d.Free < forState {
+		return &schedulepb.FullDisk{Path: d.Dir, Free: d.Free, Needed: forState, ForState: true}
 	}
-	return nospace.FullDisk(m.space)
+	return reportDisk(disks.Full())
+}
+
+func reportDisk(d *quota.Disk) *schedulepb.FullDisk {
+	if d == nil {
+		return nil
+	}
+	return &schedulepb.FullDisk{Path: d.Dir, Free: d.Free, Needed: d.Resume, LacksInodes: d.LacksInodes}
 }
 
 // DiskFull reports whether a disk keeps this member from storing writes. It uses the last measurement, so that it also
 // answers while a disk hangs.
 func (m *Executor) DiskFull() bool {
 	of := m.member
-	return of.Space.Full() != nil || of.Space.LeastFreeBytes() < of.Transport.RoomForState(of.Node.AppliedIndex())
+	return fullDisk(of.Space.Last(), of.Transport.RoomForState(of.Node.AppliedIndex())) != nil
 }

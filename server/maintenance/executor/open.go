@@ -59,7 +59,7 @@ func (m *Executor) openFigures() {
 	m.figures = &memberFigures{
 		id: of.ID, cfg: of.Config, clock: of.Clock, state: of.State, alarms: m.alarms,
 		node: of.Node, peers: of.Transport, votes: of.Votes, healer: of.Healer,
-		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account,
+		limit: of.Limit, space: of.Space, account: m.Account,
 		writesWait: of.WritesWait, logStall: of.LogStall, expiring: of.Expiring,
 		refusedClients: of.RefusedClients,
 		stalledFor:     of.LogStalledFor,
@@ -129,7 +129,7 @@ func (m *Executor) openRoom() {
 	of := m.member
 	m.room = nospace.NewRoomMaker(nospace.Member{
 		ID: of.ID, Config: of.Config, State: of.State, Limit: of.Limit, Settings: of.Settings, Space: of.Space,
-		Dir: of.Dir.Snap, FreeBytes: m.figures.disk.freeBytes, Pace: of.Pace, Logger: of.Logger,
+		Pace: of.Pace, Logger: of.Logger,
 		Executor: roomSteps{clusterView: m.view, agent: m.agent, workers: m.workers, last: map[uint64]lastFigures{}},
 	})
 	m.figures.room = m.room

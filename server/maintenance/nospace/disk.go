@@ -1,26 +1,25 @@
 package nospace
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
-	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
 const (
 	// diskPollInterval is the interval at which the disks are measured, because other programs may fill them.
 	diskPollInterval = time.Second
-	// neededFor is the longest delay before a member raises NOSPACE for a nearly full disk, if the other members cannot
-	// continue without this one. They may soon be able to, or maintenance may make room. Its writes wait meanwhile.
-	neededFor = 5 * time.Second
+	// sparesTimeout limits the question whether the others can continue without this member. Their writes continue until
+	// the alarm, so one that hangs must not delay it.
+	sparesTimeout = time.Second
 	// markFile is an empty file next to the database. It exists while the member's alarm is for its disk, so that the
 	// alarm ends even if the member is restarted with a larger disk. etcd's alarms have no field for their cause.
 	markFile = "full-disk.mark"
@@ -37,31 +36,23 @@ func (g *Guard) WatchDisk(ctx context.Context, spares func(context.Context) bool
 	}
 	ticker := time.NewTicker(diskPollInterval)
 	defer ticker.Stop()
-	var short *shortage // nil unless the other members cannot continue without this one
 	for {
-		g.Disk.Measure()
-		full := g.Disk.Full()
-		spared := full != nil && spares(ctx)
+		full := g.Disk.Measure().Full()
+		asking, cancel := context.WithTimeout(ctx, sparesTimeout)
+		spared := full != nil && spares(asking)
+		cancel()
 		if was := g.spared.Swap(spared); spared && !was {
 			g.logger.Warn("the disk is nearly full; the other members continue without this one", full.Fields()...)
 		}
 		switch {
 		case full == nil:
-			short = nil
 			g.lowerForDisk(ctx)
 		case spared:
-			short = nil
 			stepDown()
 			g.lowerForDisk(ctx)
-		case g.Log.Alarms.Raised(Alarm(g.ID)):
-			short = nil
-		default:
-			if short == nil {
-				short = &shortage{since: time.Now(), fileBytes: g.Limit.Size()}
-			}
-			if !g.mayPass(ctx, short) {
-				g.raiseForDisk(ctx)
-			}
+		case !g.Log.Alarms.Raised(Alarm(g.ID)):
+			stillFull := func() bool { return g.Disk.Measure().Full() != nil }
+			g.raise(ctx, true, stillFull, stillFull, "the disk is nearly full; raising alarm", full.Fields()...)
 		}
 		select {
 		case <-ctx.Done():
@@ -72,77 +63,24 @@ func (g *Guard) WatchDisk(ctx context.Context, spares func(context.Context) bool
 	}
 }
 
-// shortage is a time in which a disk is nearly full, and the cluster needs this member.
-type shortage struct {
-	since     time.Time
-	fileBytes int64     // at its start
-	pending   time.Time // when changes were last seen waiting for their commit
-}
-
-// mayPass reports whether the alarm can wait, because the WAL, maintenance or another member may end the shortage.
-func (g *Guard) mayPass(ctx context.Context, s *shortage) bool {
-	// Writes through other members or a standby do not wait. If they took the reserve, not even the alarm would fit.
-	// Without other members, the file grows only by the writes that were already accepted.
-	others := len(g.Log.Cluster.Members()) > 1
-	if time.Since(s.since) >= neededFor || others && g.Limit.Size()-s.fileBytes >= reserve.Last {
-		return false
-	}
-	// Until a write is committed to the database, and a moment longer, it takes space in the WAL too. A commit may also
-	// have ended just before the shortage.
-	if g.Backend.Sizes().Pending > 0 || !others && s.pending.IsZero() {
-		s.pending = time.Now()
-	}
-	return time.Since(s.pending) < diskPollInterval || g.MakesRoom(ctx, 0) || !g.alone()
-}
-
-// awaitDisk keeps a write from taking the reserve of a nearly full disk. It waits until there is space again, the other
-// members continue without this one, or the alarm is raised.
+// awaitDisk keeps a write from taking the reserve of a nearly full disk. It waits for the decision of WatchDisk: there
+// is space again, the other members continue without this one, or the alarm is raised.
 func (g *Guard) awaitDisk(ctx context.Context, req *pb.InternalRaftRequest) error {
-	if g.Disk.Full() == nil || g.spared.Load() {
+	stopped := func() bool { return g.Disk.Last().Full() != nil && !g.spared.Load() }
+	if !stopped() {
 		return nil
-	}
-	if g.Log.Alarms.Check(req) == nil { // otherwise, WatchDisk has nothing to decide
-		routine.Signal(g.full)
 	}
 	g.waiting.Add(1)
 	defer g.waiting.Add(-1)
-	waitCtx, cancel := context.WithTimeout(ctx, min(maxWait(ctx), neededFor+diskPollInterval))
+	waitCtx, cancel := context.WithTimeout(ctx, min(maxWait(ctx), sparesTimeout+raiseTimeout))
 	defer cancel()
-	for g.stillFull() && !g.spared.Load() {
-		if g.Log.Alarms.Check(req) != nil {
-			return quota.ErrNoSpace
+	for stopped() {
+		if g.Log.Alarms.Check(req) != nil || routine.Sleep(waitCtx, roomPollInterval) != nil {
+			return cmp.Or(ctx.Err(), quota.ErrNoSpace)
 		}
-		if routine.Sleep(waitCtx, roomPollInterval) != nil {
-			return g.diskRefusal(ctx)
-		}
+		routine.Signal(g.full)
 	}
 	return nil
-}
-
-// stillFull reports whether a disk is nearly full. However many writes wait, they share one measurement in each
-// roomPollInterval.
-func (g *Guard) stillFull() bool {
-	if g.measured.claim(roomPollInterval) {
-		return g.Disk.Measure()
-	}
-	return g.Disk.Full() != nil
-}
-
-// diskRefusal returns the error for a write that has waited for a disk as long as it can.
-func (g *Guard) diskRefusal(ctx context.Context) error {
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case g.MakesRoom(ctx, 0):
-		return raftnode.ErrTooManyRequests
-	}
-	return quota.ErrNoSpace
-}
-
-func (g *Guard) raiseForDisk(ctx context.Context) {
-	if full := g.Disk.Full(); full != nil {
-		g.raise(ctx, true, g.Disk.Measure, g.Disk.Measure, "the disk is nearly full; raising alarm", full.Fields()...)
-	}
 }
 
 // lowerForDisk lowers this member's alarm if the disk was its only cause. After a failure, the next call tries again.

@@ -46,8 +46,6 @@ type Guard struct {
 	// waiting is the number of writes that wait for room, and logged the time of the last log line about them.
 	waiting atomic.Int64
 	logged  lastTime
-	// measured is the time at which a waiting write has last measured the disks.
-	measured lastTime
 	// filled is nil while the file has room.
 	filled atomic.Pointer[filledFile]
 }
@@ -59,9 +57,6 @@ func NewGuard(limit quota.Limit, disk *quota.DiskSpace, logger *zap.Logger) *Gua
 	}
 }
 
-// alone reports whether this member is the only voter.
-func (g *Guard) alone() bool { return len(g.Log.Cluster.ConfState().GetVoters()) == 1 }
-
 // Grown is called after the database file has grown. It checks the quota and the disks.
 func (g *Guard) Grown(fileBytes int64) {
 	g.forgetReplaced(fileBytes)
@@ -69,7 +64,7 @@ func (g *Guard) Grown(fileBytes int64) {
 		g.fullFor(fileBytes)
 		routine.Signal(g.exceed)
 	}
-	if g.Disk.Measure() {
+	if g.Disk.Measure().Full() != nil {
 		routine.Signal(g.full)
 	}
 }

@@ -10,10 +10,10 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/advice"
 	"github.com/upkeep-kv/upkeep/quota/room"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -69,8 +69,8 @@ func (r *RoomMaker) MakesRoom(ctx context.Context, cost int64) bool {
 	own := r.recentFigures(ctx)
 	own.Write = cost
 	if nameless := r.State.Backend.NamelessBytes(); r.Executor.Defragmenting() {
-		own.DiskFree = -1 // the copy already has its space
-	} else if own.DiskFree >= 0 {
+		own.DiskFree = reserve.Unknown // the copy already has its space
+	} else {
 		own.DiskFree += nameless // an old file is being deleted
 	}
 	if freesPages := own.DiskFull && r.State.Store.Compacting(); !freesPages && !r.Decide(own).Fits {
@@ -124,33 +124,14 @@ func (r *RoomMaker) Figures(a mvcc.Account) room.Member {
 	return m
 }
 
-// limits returns those figures that need no account.
+// limits returns those figures that need no account. A full disk of the WAL does not count: the other members may
+// continue to write, and this one must then still stay below its quota.
 func (r *RoomMaker) limits() room.Member {
-	m := room.Member{Quota: r.Limit.Bytes(), File: r.Limit.Size()}
-	free, _ := r.FreeBytes() // it is negative after an error
-	m.SetDisk(free, r.fullDataDisk())
+	disks := r.Space.Measure()
+	m := room.Member{Quota: r.Limit.Bytes(), File: r.Limit.Size(), Needs: disks.Needs}
+	m.SetDisk(disks.Data.Free, nil)
+	m.DiskFull = disks.Data.Full
 	return m
-}
-
-// fullDataDisk returns the disk of the database if it is full, and nil otherwise. A full disk of the WAL does not
-// count: the other members may continue to write, and this one must then still stay below its quota.
-func (r *RoomMaker) fullDataDisk() *schedulepb.FullDisk {
-	if full := FullDisk(r.Space); full.GetPath() == r.Dir {
-		return full
-	}
-	return nil
-}
-
-// FullDisk returns the disk with too little free space for writes, or nil if there is none.
-func FullDisk(space *quota.DiskSpace) *schedulepb.FullDisk {
-	if space.Full() != nil {
-		space.Measure() // a compaction may just have ended
-	}
-	d := space.Full()
-	if d == nil {
-		return nil
-	}
-	return &schedulepb.FullDisk{Path: d.Dir, Free: d.FreeBytes, Needed: d.NeededBytes}
 }
 
 // recentFigures is like Figures, but reuses a result for a moment if the database has not changed.
@@ -158,7 +139,7 @@ func (r *RoomMaker) recentFigures(ctx context.Context) room.Member {
 	revision, compacted := r.State.Store.Revision(), r.State.Store.CompactRevision()
 	f := r.recent.Load()
 	if f == nil || f.revision != revision || f.compacted != compacted || f.File != r.Limit.Size() ||
-		f.Quota != r.Limit.Bytes() || f.DiskFull != (r.fullDataDisk() != nil) || time.Now().After(f.expires) {
+		f.Quota != r.Limit.Bytes() || f.DiskFull != r.Space.Last().Data.Full || time.Now().After(f.expires) {
 		figures := r.Figures(r.State.Store.Account(ctx))
 		f = &recentFigures{figures, revision, compacted, time.Now().Add(lookInterval / 10)}
 		r.recent.Store(f)
@@ -198,7 +179,7 @@ func (r *RoomMaker) polls(ctx context.Context, wake <-chan struct{}) func(yield 
 func (r *RoomMaker) AdmitRestore(ctx context.Context, fileBytes, dataBytes int64) error {
 	members := r.Executor.Figures(ctx)
 	for _, f := range members {
-		m := room.Member{Quota: f.Quota, File: fileBytes, DiskFree: -1}
+		m := room.Member{Quota: f.Quota, File: fileBytes, DiskFree: reserve.Unknown}
 		for step := range m.Packed {
 			m.Packed[step] = dataBytes
 		}

@@ -29,7 +29,7 @@ func (r *RoomMaker) FitsIn() time.Duration {
 	if retention <= 0 {
 		return 0
 	}
-	if r.Enabled() && FullDisk(r.Space) == nil {
+	if r.Enabled() && r.Space.Measure().Full() == nil {
 		retention = cmp.Or(r.Settings.MinRetention(), retention)
 	}
 	enough := r.enoughToRecover()

@@ -67,8 +67,8 @@ func (r *RoomMaker) smallestLimits(ctx context.Context) room.Member {
 	ctx, cancel := context.WithTimeout(ctx, lookInterval)
 	defer cancel()
 	for _, f := range r.Executor.LastFigures(ctx) {
-		other := room.Member{File: f.File}
-		other.SetDisk(f.DiskFree, nil)
+		other := room.Member{File: f.File, Needs: room.NeedsOf(f)}
+		other.SetDisk(room.FreeOf(f), nil)
 		lower(&least.Quota, room.QuotaUnder(r.Settings.Policy(), f))
 		lower(&least.Disk, other.Disk)
 	}

@@ -24,12 +24,9 @@ type Member struct {
 	Limit    quota.Limit
 	Settings *room.Settings
 	Space    *quota.DiskSpace
-	// Dir is the directory of the database. FreeBytes returns the free space of its disk, or -1 if that is unknown.
-	Dir       string
-	FreeBytes func() (int64, error)
-	Pace      *pace.Governor
-	Executor  Executor
-	Logger    *zap.Logger
+	Pace     *pace.Governor
+	Executor Executor
+	Logger   *zap.Logger
 }
 
 // Executor shows the cluster to a RoomMaker, and takes its steps. Package executor implements it. Its methods are safe

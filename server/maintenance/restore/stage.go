@@ -37,7 +37,7 @@ func (r *Restorer) saveSafety(ctx context.Context, o Options) (string, error) {
 		return "", err
 	}
 	size := r.Backend.Sizes().File
-	if free, err := r.FreeBytes(dir); err == nil && free >= 0 && free < 3*size {
+	if free, err := r.FreeBytes(dir); err == nil && free < 3*size {
 		return "", refuse("the disk of %s has %d free bytes, but the safety snapshot, the staged snapshot and the new database need about %d",
 			dir, free, 3*size)
 	}

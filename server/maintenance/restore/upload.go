@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"os"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
@@ -36,10 +36,7 @@ func (r *Restorer) Serve(ctx context.Context, first *upkeeppb.RestoreRequest, ne
 		defer os.Remove(file.Name())
 		// The safety snapshot and the staged file need as much space as the snapshot itself, so the snapshot may use only a third of the
 		// free space.
-		limit := int64(math.MaxInt64)
-		if free, err := r.FreeBytes(r.SnapDir); err == nil && free >= 0 {
-			limit = free / 3
-		}
+		limit := reserve.Measured(r.FreeBytes(r.SnapDir)) / 3
 		if err := errors.Join(receiveChunks(file, limit, first, next), file.Close()); err != nil {
 			return err
 		}

@@ -263,18 +263,18 @@ func fillWithKeys(t *testing.T, client *clientv3.Client, value string, most int)
 	return n
 }
 
-// TestSmallDisk checks that a member on a disk of 100 MB refuses writes before the disk is full, and accepts them after
+// TestSmallDisk checks that a member on the smallest disk refuses writes before the disk is full, and accepts them after
 // keys were deleted.
 func TestSmallDisk(t *testing.T) {
 	t.Parallel()
-	disk := newDisk(t, 100)
+	disk := newDisk(t, 256)
 	m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t), "--auto-recover-nospace",
-		"--upkeep-recover-keep-revisions=1", "--backend-batch-limit=32") // a large batch needs a large reserve
+		"--upkeep-recover-keep-revisions=1")
 	for round := range 2 {
 		client := m.Client()
-		n := fillWithKeys(t, client, text(64<<10), 2000)
+		n := fillWithKeys(t, client, text(256<<10), 2000)
 		if n < 500 {
-			t.Errorf("round %d: only %d writes of 64 KiB fit on the disk", round, n)
+			t.Errorf("round %d: only %d writes of 256 KiB fit on the disk", round, n)
 		}
 		if free := disk.free(); free < 8<<20 {
 			t.Errorf("round %d: %d bytes are left for recovery", round, free)
@@ -305,6 +305,16 @@ func TestSmallDisk(t *testing.T) {
 		takesWrites(t, client)
 	}
 	noPanic(t, m.Output())
+}
+
+// TestDiskWithoutInodes checks that the status names a disk that has free bytes, but room for only a few more files.
+func TestDiskWithoutInodes(t *testing.T) {
+	t.Parallel()
+	disk := newDisk(t, 256)
+	m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t))
+	check(t, syscall.Mount("tmpfs", disk.dir, "tmpfs", syscall.MS_REMOUNT, "nr_inodes=50"))
+	run(t, upkeepctl(t), "--endpoints", m.ClientURL, "maintenance", "status").says(t, 0, `few\s+inodes`)
+	put(t, m.Client(), "k", "v")
 }
 
 // TestFullDiskAtFirstStart checks that the files of a failed first start do not prevent the next start.
@@ -440,7 +450,7 @@ func TestFullDiskDuringBackup(t *testing.T) {
 // the leader must log the failure, and the member must catch up once it has space.
 func TestFullDiskDuringTransfer(t *testing.T) {
 	t.Parallel()
-	disk := newDisk(t, 40)
+	disk := newDisk(t, 256)
 	c := startEach(t, 3, func(i int) (dataDir string, flags []string) {
 		flags = []string{"--snapshot-count=20", "--snapshot-catchup-entries=10", "--upkeep-keep-log-bytes=-1"}
 		if i == 2 {

@@ -52,12 +52,12 @@ func TestNearlyFullDisk(t *testing.T) {
 		}
 		c.Compact(c.Leader().Server().Revision())
 		mentions(t, c, "writes are refused because the disk of "+one.Name, one.DataDir(),
-			"has 10 MiB of free space and needs 10 MiB more")
+			"has 10 MiB of free space and needs 42 MiB more")
 
-		// With 18 MiB of free space, a member would not raise an alarm, but this is not enough to disarm an existing
+		// With 50 MiB of free space, a member would not raise an alarm, but this is not enough to disarm an existing
 		// one.
-		one.LeaveOnDisk(18 << 20)
-		other.LeaveOnDisk(18 << 20)
+		one.LeaveOnDisk(50 << 20)
+		other.LeaveOnDisk(50 << 20)
 		time.Sleep(10 * time.Minute)
 		if len(c.Alarms()) != 2 {
 			t.Errorf("with a little more space, the alarms are %v", c.Alarms())
@@ -80,8 +80,8 @@ func TestNearlyFullDisk(t *testing.T) {
 	})
 }
 
-// While a member restarts, the others may need a member whose disk is nearly full. This raises no alarm if the restart takes only a few
-// seconds, even if the same thing has happened before.
+// While a member restarts, the others may need a member whose disk is nearly full. The alarm for it ends with the shortage,
+// even if the same thing has happened before.
 func TestNearlyFullDiskDuringRestarts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
