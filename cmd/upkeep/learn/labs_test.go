@@ -169,7 +169,7 @@ func TestViews(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, view := range lab.Views {
-		if !bytes.Contains(page, []byte(`["`+view+`", `)) && !bytes.Contains(routes, []byte(" "+view+`: "`)) {
+		if !bytes.Contains(page, []byte(`["`+view+`", `)) && !bytes.Contains(routes, []byte(`=== "`+view+`"`)) {
 			t.Errorf("the console has no view %s", view)
 		}
 	}
@@ -177,7 +177,7 @@ func TestViews(t *testing.T) {
 
 // TestDocumentedLab checks that the example in lab/FORMAT.md is a valid lab.
 func TestDocumentedLab(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("lab", "FORMAT.md"))
+	page, err := os.ReadFile(filepath.Join(proc.Root(t), "course", "lab", "FORMAT.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

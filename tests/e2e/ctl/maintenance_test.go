@@ -63,7 +63,7 @@ var (
 	}{
 		{regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(Z| UTC)`), "TIME"},
 		{regexp.MustCompile(`\d\d-\d\d \d\d:\d\d `), "TIME "},
-		{regexp.MustCompile(`\d+(\.\d+)? [KMG]iB`), "SIZE"},
+		{regexp.MustCompile(`\d+(\.\d+)? ([KMG]i)?B\b`), "SIZE"},
 		{regexp.MustCompile(`\d+ %`), "N %"},
 		{regexp.MustCompile(`in [0-9.]+m?s, longest pause [0-9.]+.?s`), "in LONG, longest pause SHORT"},
 		{regexp.MustCompile(`\bm[012]\b`), "MEMBER"},
