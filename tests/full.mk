@@ -12,7 +12,8 @@ full-interop: $(addprefix full-,$(INTEROP_PARTS))
 # These parts run packages of tests in their long form. tests/support/longrun divides SECONDS among the random tests.
 LONG_PARTS  := code virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
-FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) libraries dist laptop cross vet simulate fuzz prove-1 prove-2
+LIBRARY_PARTS := libraries-suites libraries-holders libraries-other
+FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) $(LIBRARY_PARTS) dist laptop cross vet simulate fuzz prove-1 prove-2
 .PHONY: $(addprefix full-,$(FULL_PARTS))
 
 code.packages       = $(CODE)
@@ -42,8 +43,17 @@ full-suite-e2e:
 	@$(REPORTED) test-suites TESTFLAGS='-run TestSuites/^e2e'
 full-suite-kubernetes:
 	@$(REPORTED) test-suites TESTFLAGS="-skip 'TestSuites/^(common|e2e)'"
-full-libraries full-dist: full-%:
-	@$(REPORTED) test-$*
+# PART=libraries runs these three. The last one skips only the tests of the other two, so a new test needs no entry.
+.PHONY: full-libraries
+full-libraries: $(addprefix full-,$(LIBRARY_PARTS))
+full-libraries-suites:
+	@$(REPORTED) test-libraries TESTFLAGS='-run ^TestSuites'
+full-libraries-holders:
+	@$(REPORTED) test-libraries TESTFLAGS='-run ^TestHolders'
+full-libraries-other:
+	@$(REPORTED) test-libraries TESTFLAGS="-skip '^Test(Suites|Holders)'"
+full-dist:
+	@$(REPORTED) test-dist
 full-cross full-simulate full-fuzz: full-%:
 	@$(MAKE) --no-print-directory $*
 full-laptop:
