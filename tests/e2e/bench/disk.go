@@ -186,16 +186,21 @@ func (s contender) tool() string {
 	return filepath.Join(filepath.Dir(s.command[0]), name)
 }
 
+// offlineTool returns the path of the program with the commands of etcdutl for a server.
+func (o *options) offlineTool(server contender) string {
+	if server.ours {
+		return server.tool()
+	}
+	return o.etcdutl
+}
+
 func (c *cluster) save(ctx context.Context, file string) error {
 	return runTool(ctx, c.server.tool(), "--endpoints", c.endpoints[0], "snapshot", "save", file)
 }
 
 // restore creates the data directory of the only member of c.
 func (b *bench) restore(ctx context.Context, c *cluster, file string) error {
-	tool, name := b.etcdutl, memberName(0)
-	if c.server.ours {
-		tool = c.server.tool()
-	}
+	tool, name := b.offlineTool(c.server), memberName(0)
 	return runTool(ctx, tool, "snapshot", "restore", file, "--data-dir", filepath.Join(c.dir, name), "--name", name,
 		"--initial-cluster", name+"="+c.peers[0], "--initial-advertise-peer-urls", c.peers[0])
 }

@@ -56,6 +56,9 @@ type options struct {
 	// Each of the loads of the row sustained lasts for sustainFor.
 	loads      []sustainedLoad
 	sustainFor time.Duration
+	// operations selects the operations of the row wide, and operationTime is the time for each.
+	operations    *regexp.Regexp
+	operationTime time.Duration
 }
 
 // contender is one of the two servers.
@@ -69,6 +72,7 @@ var (
 	allRows = []string{
 		"put", "get", "single", "kubernetes", "watch", "memory", "local",
 		"hash", "snapshot", "backup", "compaction", "defrag", "disk", "waits", "kept", "toll", "modest", "sick", "tests",
+		"wide",
 	}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"scale", "cloud", "overload", "sustained"}
@@ -100,6 +104,8 @@ round of a row takes about:
   sick          two minutes: the failures of a client with all endpoints, while one member of three
                 is killed or frozen, or its disk hangs or is slow; needs strace and root
   tests         half a minute: a program's tests with a cluster, Upkeep's in virtual time
+  wide          at most ten minutes in all, once: every call and every command, through each
+                interface; --operations selects some, and -v shows their names and the endpoints
   scale         a minute, and half a minute for each million of --sizes
   cloud         10 minutes, for the second server only, once: --keys are written twice, and then
                 maintained with --member-memory, on a disk of 125 MiB/s and 3000 operations per
@@ -134,6 +140,11 @@ func parseOptions(args []string) (*options, error) {
 		"memory of each member in the rows cloud and overload; the latter has 300,000 keys per GiB")
 	o.scenarios = regexp.MustCompile("")
 	f.Func("scenarios", "scenarios of the row overload, as a regular expression (default all)", scenarioFlag(&o.scenarios))
+	o.operations = regexp.MustCompile("")
+	f.Func("operations", "operations of the row wide, as a regular expression such as '^lease.*gRPC' (default all)",
+		scenarioFlag(&o.operations))
+	f.DurationVar(&o.operationTime, "operation-time", 600*time.Millisecond,
+		"time for each operation of the row wide; a longer one reduces the noise, and suits a profiler")
 	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the snapshots of etcd")
 	f.DurationVar(&o.limit, "limit", 10*time.Minute,
 		"longest duration of one maintenance operation; longer ones are reported without results")
@@ -310,8 +321,11 @@ func run(ctx context.Context, args []string) error {
 			fmt.Printf("\nThe row %s ran once, so its figures are not medians.\n", row)
 		}
 	}
-	fmt.Printf("\nMedians of %d rounds; the ratio is the median of the ratios per round; %s per row and round; took %s.\n\n%s",
-		o.rounds, o.duration, time.Since(started).Round(time.Second), facts)
+	if !slices.Equal(o.rows, []string{"wide"}) { // that row has no rounds
+		fmt.Printf("\nMedians of %d rounds; the ratio is the median of the ratios per round; "+
+			"%s per row and round; took %s.\n\n", o.rounds, o.duration, time.Since(started).Round(time.Second))
+	}
+	fmt.Print(facts)
 	return nil
 }
 
@@ -329,10 +343,10 @@ func (o *options) wants(row string) bool { return slices.Contains(o.rows, row) }
 // needs returns the names of etcd's programs that the rows need.
 func (o *options) needs() []string {
 	programs := []string{"etcd"}
-	if o.wants("disk") {
+	if o.wants("disk") || o.wants("wide") {
 		programs = append(programs, "etcdctl")
 	}
-	if slices.ContainsFunc([]string{"backup", "disk", "waits", "modest"}, o.wants) {
+	if slices.ContainsFunc([]string{"backup", "disk", "waits", "modest", "wide"}, o.wants) {
 		programs = append(programs, "etcdutl")
 	}
 	return programs
@@ -356,6 +370,7 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"modest"}, b.modest},
 		{[]string{"sick"}, b.sick},
 		{[]string{"tests"}, b.tests},
+		{[]string{"wide"}, b.wide},
 		{[]string{"scale"}, b.scale},
 		{[]string{"cloud"}, b.cloud},
 		{[]string{"overload"}, b.overload},

@@ -131,7 +131,7 @@ func TestReplay(t *testing.T) {
 
 // TestStuck lets the process of the test stand for a run. It exceeds the short limit by its processor time, and the long one only in real time.
 func TestStuck(t *testing.T) {
-	for used := time.Duration(0); used == 0; {
+	for used := time.Duration(0); used <= time.Millisecond; {
 		var err error
 		if used, err = proctime.Of(os.Getpid()); err != nil {
 			t.Skipf("only Linux tells the processor time of a running process: %v", err)

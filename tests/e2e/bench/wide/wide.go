@@ -1,0 +1,158 @@
+// Package wide times every call of the API and every command that reads or writes data, on etcd and on Upkeep. Its
+// purpose is to find the operations that nobody has tuned.
+//
+// An operation is an entry in one of the tables in the files table_*.go:
+//
+//	{"delete 1,000 keys", small | large, func(t *trial) {
+//		prefix := t.fill(1000, noLease)
+//		r := must(t.timed.DeleteRange(t.ctx, &pb.DeleteRangeRequest{Key: prefix, RangeEnd: end(prefix)}))
+//		want(r.Deleted, 1000)
+//	}},
+//
+// This entry is measured four times: in two settings, through gRPC and through HTTP. The clock runs from the first
+// request through t.timed until the last answer has arrived. Requests through t.plain, as in t.fill, prepare and clean
+// up. If must or want fails, the operation is reported as failed, and has no time.
+//
+// An operation must work without the others. It may leave keys that begin with a name from t.fresh, and must take back
+// all other changes, except for new revisions.
+//
+// Both programs run throughout a setting, and take turns in short batches; see compare.
+package wide
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"time"
+)
+
+// Config describes a run.
+type Config struct {
+	// Programs has etcd first. The shares are those of the second program.
+	Programs [2]Program
+	// Only selects operations by their full names, such as "get, HTTP, large".
+	Only *regexp.Regexp
+	// Each is the time for an operation in one setting and through one interface. Slow operations take longer.
+	Each time.Duration
+	// Once executes each operation only once, to see that it works.
+	Once bool
+	// Keys is the size of the large store. The numbers of leases and roles are proportional to it.
+	Keys int
+	// Dir is a directory for files.
+	Dir string
+	// Progress receives a line for each setting and each result.
+	Progress io.Writer
+}
+
+// Program is a server with its command-line tools.
+type Program struct {
+	Name string
+	Ours bool // it is Upkeep
+	// Ctl and Utl are the paths of the programs with the commands of etcdctl and of etcdutl.
+	Ctl, Utl string
+	// Start starts a new cluster, without waiting for it. scheme is that of its endpoints.
+	Start func(members int, scheme string, flags []string) (*Cluster, error)
+}
+
+// Cluster is a running cluster.
+type Cluster struct {
+	Endpoints []string
+	// CPU returns the CPU time that all members have used.
+	CPU  func() (time.Duration, error)
+	Stop func()
+}
+
+// operation is an entry of a table. run executes it once.
+type operation struct {
+	name string
+	in   places
+	run  func(t *trial)
+}
+
+// way is an interface of the servers.
+type way string
+
+const (
+	viaGRPC    way = "gRPC"
+	viaHTTP    way = "HTTP"
+	viaCommand way = "command"
+)
+
+// job is an operation in one setting, through one interface.
+type job struct {
+	operation
+	way      way
+	fullName string
+}
+
+// jobsIn returns the jobs of a setting whose names match.
+func jobsIn(s setting, only *regexp.Regexp) (jobs []job) {
+	add := func(table []operation, ways ...way) {
+		for _, o := range table {
+			for _, w := range ways {
+				name := fmt.Sprintf("%s, %s, %s", o.name, w, s.name)
+				unavailable := w == viaHTTP && o.in&notOverHTTP != 0
+				if o.in&s.place != 0 && !unavailable && only.MatchString(name) {
+					jobs = append(jobs, job{o, w, name})
+				}
+			}
+		}
+	}
+	add(slices.Concat(readCalls, writeCalls, watchCalls, leaseCalls, lockCalls, clusterCalls, authCalls),
+		viaGRPC, viaHTTP)
+	add(pages, viaHTTP)
+	add(slices.Concat(dataCommands, historyCommands, clusterCommands, fileCommands, authCommands), viaCommand)
+	return jobs
+}
+
+// Run measures the selected operations. An operation that fails does not end the run; its result has the error.
+func Run(ctx context.Context, c Config) (results []Result, err error) {
+	for _, s := range settings {
+		if jobs := jobsIn(s, c.Only); len(jobs) > 0 {
+			more, err := c.runIn(ctx, s, jobs)
+			if err != nil {
+				return nil, fmt.Errorf("setting %q: %w", s.name, err)
+			}
+			results = append(results, more...)
+		}
+	}
+	if len(results) == 0 {
+		return nil, fmt.Errorf("no operation matches %q; their names are like \"get, HTTP, large\"", c.Only)
+	}
+	return results, nil
+}
+
+func (c Config) runIn(ctx context.Context, s setting, jobs []job) (results []Result, err error) {
+	data := newData(s.keys(c.Keys))
+	var sides [2]*side
+	for i, program := range c.Programs {
+		began := time.Now()
+		if sides[i], err = openSide(ctx, c, program, s, data); err != nil {
+			return nil, fmt.Errorf("%s: %w", program.Name, err)
+		}
+		defer sides[i].close()
+		fmt.Fprintf(c.Progress, "%s: %s serves at %s, after %.1f s\n",
+			s.name, program.Name, sides[i].Endpoints[0], time.Since(began).Seconds())
+	}
+	for _, j := range jobs {
+		began := time.Now()
+		r := c.measure(ctx, j, sides)
+		for _, one := range sides {
+			if err := one.try(ctx, viaGRPC, (*trial).tidy); err != nil {
+				return nil, fmt.Errorf("after %q: %w", j.fullName, err)
+			}
+		}
+		fmt.Fprintf(c.Progress, "%4.1f s  %s\n", time.Since(began).Seconds(), r)
+		results = append(results, r)
+	}
+	return results, nil
+}
+
+func (c Config) measure(ctx context.Context, j job, sides [2]*side) Result {
+	batch := func(i, trials int) (cost, error) { return sides[i].batch(ctx, j, trials) }
+	clear(sides[1].used)
+	pairs, err := compare(batch, c.Each, c.Once)
+	return newResult(j.fullName, pairs, sides[1].used, err)
+}
