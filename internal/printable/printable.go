@@ -31,6 +31,9 @@ func (w writer) Write(p []byte) (int, error) {
 }
 
 func escape(text, kept string) string {
+	if isPlain(text, kept) {
+		return text
+	}
 	var b strings.Builder
 	b.Grow(len(text))
 	for len(text) > 0 {
@@ -44,4 +47,14 @@ func escape(text, kept string) string {
 		b.WriteString(character)
 	}
 	return b.String()
+}
+
+// isPlain reports whether text has only visible ASCII, spaces and kept characters, as most text does.
+func isPlain(text, kept string) bool {
+	for i := range len(text) {
+		if c := text[i]; (c < ' ' || c > '~') && strings.IndexByte(kept, c) < 0 {
+			return false
+		}
+	}
+	return true
 }

@@ -1,11 +1,10 @@
 package printer
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
-	"strings"
 
 	"github.com/upkeep-kv/upkeep/internal/printable"
 	"github.com/upkeep-kv/upkeep/internal/tty"
@@ -24,13 +23,13 @@ type Printer interface {
 func New(format string, hex bool, out io.Writer) (Printer, error) {
 	switch format {
 	case "simple":
-		w := &checkedWriter{Writer: out}
-		return checkedPrinter{&simplePrinter{out: printable.Writer(w), data: w, hex: hex}, w}, nil
+		w := bufio.NewWriterSize(out, bufferBytes)
+		return bufferedPrinter{&simplePrinter{out: printable.Writer(w), data: w, hex: hex}, w}, nil
 	case "json":
 		return &jsonPrinter{out: out, hex: hex}, nil
 	case "fields":
-		w := &checkedWriter{Writer: out}
-		return checkedPrinter{&fieldsPrinter{out: printable.Writer(w), hex: hex}, w}, nil
+		w := bufio.NewWriterSize(out, bufferBytes)
+		return bufferedPrinter{&fieldsPrinter{out: printable.Writer(w), hex: hex}, w}, nil
 	case "table":
 		return &tablePrinter{out: out, width: tty.Columns(out)}, nil
 	case "protobuf":
@@ -56,27 +55,19 @@ func escapeCells(rows [][]string) {
 	}
 }
 
-// checkedPrinter returns the errors of writing the output, for printers that ignore them. Otherwise, a command would
-// succeed although a full disk has cut off its output.
-type checkedPrinter struct {
+// bufferBytes is the capacity of a pipe on Linux.
+const bufferBytes = 64 << 10
+
+// bufferedPrinter writes each response in large pieces, and not line by line. It also returns the errors of writing,
+// for printers that ignore them. Otherwise, a command would succeed although a full disk has cut off its output.
+type bufferedPrinter struct {
 	Printer
-	out *checkedWriter
+	out *bufio.Writer // keeps its first error
 }
 
-func (p checkedPrinter) Print(response any) error {
-	return cmp.Or(p.Printer.Print(response), p.out.err)
-}
-
-// checkedWriter keeps the first error.
-type checkedWriter struct {
-	io.Writer
-	err error
-}
-
-func (w *checkedWriter) Write(p []byte) (int, error) {
-	n, err := w.Writer.Write(p)
-	w.err = cmp.Or(w.err, err)
-	return n, err
+func (p bufferedPrinter) Print(response any) error {
+	err := p.Printer.Print(response)
+	return cmp.Or(err, p.out.Flush())
 }
 
 // unsupported is the error for a response that a format cannot print.
@@ -91,9 +82,10 @@ func notSupported(format string) error {
 
 // hexBytes formats bytes like \x61\x62.
 func hexBytes(b []byte) string {
-	var s strings.Builder
+	const digits = "0123456789abcdef"
+	text := make([]byte, 0, 4*len(b))
 	for _, c := range b {
-		fmt.Fprintf(&s, `\x%02x`, c)
+		text = append(text, '\\', 'x', digits[c>>4], digits[c&0xf])
 	}
-	return s.String()
+	return string(text)
 }
