@@ -20,10 +20,10 @@ package cmdline
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
@@ -56,7 +56,7 @@ func Member(name string, id uint64) string {
 	return name
 }
 
-var flagName = regexp.MustCompile(`^--[a-z-]+=`)
+var flagName = lazyregexp.New(`^--[a-z-]+=`)
 
 // Word returns text as one word of a shell. Of --name=value, it quotes only the value.
 //

@@ -2,9 +2,10 @@ package cmdline
 
 import (
 	"io"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
 // Connection has the flags with which upkeepctl reaches a cluster, each as one word of a shell: --name=value. Without
@@ -73,7 +74,7 @@ func namesIn(command []string) (has map[string]bool, end int) {
 }
 
 // shellWord matches a fixed word, or a result of Word.
-var shellWord = regexp.MustCompile(`(?:'[^']*'|\\.|\S)+`)
+var shellWord = lazyregexp.New(`(?:'[^']*'|\\.|\S)+`)
 
 func wordsOf(command string) []string { return shellWord.FindAllString(command, -1) }
 

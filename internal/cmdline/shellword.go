@@ -1,11 +1,12 @@
 package cmdline
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
-var needsNoQuotes = regexp.MustCompile(`^[\w./:=,@+-]+$`)
+var needsNoQuotes = lazyregexp.New(`^[\w./:=,@+-]+$`)
 
 // ShellWord returns text as one word of a POSIX shell. It adds quotes only if they may be needed.
 func ShellWord(text string) string {

@@ -1,18 +1,18 @@
 package datadir
 
-import "regexp"
+import "github.com/upkeep-kv/upkeep/internal/lazyregexp"
 
 // TemporaryPrefix begins the names of these files.
 const TemporaryPrefix = "tmp"
 
 // These are the exact names, because an operator may keep files with similar ones in the same directory.
 var (
-	probes = regexp.MustCompile(`^tmp-(writable|sync)-[0-9]+$`)
-	others = regexp.MustCompile(`^tmp(` +
+	probes = lazyregexp.New(`^tmp-(writable|sync)-[0-9]+$`)
+	others = lazyregexp.New(`^tmp(` +
 		`[0-9]+|` + // etcd receives a database under this name
 		`-upload\.db[0-9]*|-image|-rebuild\.db|-restore\.db|-index\.checkpoint|-[0-9a-f]{16}-[0-9a-f]{16}\.snap|` +
 		`-(founding|lineage|rebuild)\.json|-(full-disk|users-file)\.mark|-log\.id|-db\.seal)$`)
-	copies = regexp.MustCompile(`^(db\.tmp\.([0-9]+|replaced\.[0-9a-f]{16})|[0-9a-f]{16}\.snap\.db(\.part)?)$`)
+	copies = lazyregexp.New(`^(db\.tmp\.([0-9]+|replaced\.[0-9a-f]{16})|[0-9a-f]{16}\.snap\.db(\.part)?)$`)
 )
 
 // IsTemporary reports whether a file with this name, in the directory of the database, is temporary.

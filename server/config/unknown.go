@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
@@ -35,7 +35,7 @@ func (p *parser) meantOwn(name string) *option {
 }
 
 // serviceVariable matches the variables that Kubernetes sets for each Service, such as one with the name upkeep-backup.
-var serviceVariable = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=\w+://|PORT_\d+_\w+=)`)
+var serviceVariable = lazyregexp.New(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=\w+://|PORT_\d+_\w+=)`)
 
 // unknownVariable returns an error or adds a warning for NAME=value. Call it when all options are set.
 func (p *parser) unknownVariable(pair string) error {

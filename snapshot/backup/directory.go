@@ -10,10 +10,10 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
@@ -21,7 +21,7 @@ import (
 const partPrefix = ".part-"
 
 // partPattern matches the whole name of such a file. Its group is the name of the object.
-var partPattern = regexp.MustCompile(`^\.part-[0-9a-f]{12}-(.+)$`)
+var partPattern = lazyregexp.New(`^\.part-[0-9a-f]{12}-(.+)$`)
 
 // directory is a store with a file for each object in one directory. A file is written under a temporary name, synced
 // and renamed.

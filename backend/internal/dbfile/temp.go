@@ -4,11 +4,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
@@ -18,7 +18,7 @@ const TempInfix = ".tmp."
 
 // tempEnding matches the rest of these names: a random number, the ending of an unfinished seal or, on Windows, the
 // time when the file was replaced.
-var tempEnding = regexp.MustCompile(`^([0-9]+|seal|replaced\.[0-9a-f]{16})$`)
+var tempEnding = lazyregexp.New(`^([0-9]+|seal|replaced\.[0-9a-f]{16})$`)
 
 // RemoveLeftovers removes the temporary files of an interrupted process. The caller must hold the
 // lock of the store, because the files could otherwise belong to a running defragmentation.

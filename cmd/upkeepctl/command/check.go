@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/ownrecords"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/internal/datadir"
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
@@ -68,7 +68,7 @@ const (
 const snapFileStart = 0x08
 
 // snapFileName matches the names that a member gives to its .snap files.
-var snapFileName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.snap$`)
+var snapFileName = lazyregexp.New(`^[0-9a-f]{16}-[0-9a-f]{16}\.snap$`)
 
 // fileCheck checks files that no server is using, and prints the results to out.
 type fileCheck struct{ out io.Writer }

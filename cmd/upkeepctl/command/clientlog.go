@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/phrases"
 )
 
@@ -197,13 +197,17 @@ func afterLast(text, separator string) string {
 
 // connectionHints add a remedy to reasons that do not suggest one.
 var connectionHints = []struct {
-	text *regexp.Regexp
+	text lazyregexp.Regexp
 	hint string
 }{
-	{regexp.MustCompile(`tls: certificate required`), "set --cert and --key"},
-	{regexp.MustCompile(`remote error: tls: (unknown certificate authority|bad certificate)`), "the server does not accept the certificate in --cert"},
-	{regexp.MustCompile(`write: broken pipe`), "the server may not accept the certificate in --cert"},
-	{regexp.MustCompile(`first record does not look like a TLS handshake`), "the server does not use TLS; put http:// before its address"},
-	{regexp.MustCompile(`certificate signed by unknown authority`), "set --cacert to the file with the server's certificate authority"},
-	{regexp.MustCompile(`error reading server preface: (EOF|.*reset by peer)`), "if the server uses TLS, put https:// before its address"},
+	{lazyregexp.New(`tls: certificate required`), "set --cert and --key"},
+	{lazyregexp.New(`remote error: tls: (unknown certificate authority|bad certificate)`),
+		"the server does not accept the certificate in --cert"},
+	{lazyregexp.New(`write: broken pipe`), "the server may not accept the certificate in --cert"},
+	{lazyregexp.New(`first record does not look like a TLS handshake`),
+		"the server does not use TLS; put http:// before its address"},
+	{lazyregexp.New(`certificate signed by unknown authority`),
+		"set --cacert to the file with the server's certificate authority"},
+	{lazyregexp.New(`error reading server preface: (EOF|.*reset by peer)`),
+		"if the server uses TLS, put https:// before its address"},
 }

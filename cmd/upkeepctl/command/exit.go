@@ -3,9 +3,9 @@ package command
 import (
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
 // Exit codes of etcdctl, which scripts rely on.
@@ -74,15 +74,17 @@ func statusOf(err error) (code int, message string) {
 
 // plainTexts replaces error texts of Go packages with texts that help the user.
 var plainTexts = []struct {
-	text  *regexp.Regexp
+	text  lazyregexp.Regexp
 	plain string
 }{
-	{regexp.MustCompile(`strconv\.\w+: parsing ("(?:[^"\\]|\\.)*"): invalid syntax`), `$1 is not a number`},
-	{regexp.MustCompile(`strconv\.\w+: parsing ("(?:[^"\\]|\\.)*"): value out of range`), `$1 is too large`},
-	{regexp.MustCompile(`time: missing unit in duration "([^"]*)"`), `$1 has no unit; use ${1}s for seconds`},
-	{regexp.MustCompile(`parse "([^"]*)": first path segment in URL cannot contain colon`), `the URL $1 has no scheme; use http://$1`},
-	{regexp.MustCompile(`^rpc error: code = Unknown desc = etcdserver: `), `etcdserver: `},
-	{regexp.MustCompile(`^rpc error: code = ResourceExhausted desc = (prefix "|user "|the whole key space )`), `$1`}, // the error of a limit
+	{lazyregexp.New(`strconv\.\w+: parsing ("(?:[^"\\]|\\.)*"): invalid syntax`), `$1 is not a number`},
+	{lazyregexp.New(`strconv\.\w+: parsing ("(?:[^"\\]|\\.)*"): value out of range`), `$1 is too large`},
+	{lazyregexp.New(`time: missing unit in duration "([^"]*)"`), `$1 has no unit; use ${1}s for seconds`},
+	{lazyregexp.New(`parse "([^"]*)": first path segment in URL cannot contain colon`),
+		`the URL $1 has no scheme; use http://$1`},
+	{lazyregexp.New(`^rpc error: code = Unknown desc = etcdserver: `), `etcdserver: `},
+	{lazyregexp.New(`^rpc error: code = ResourceExhausted desc = (prefix "|user "|the whole key space )`),
+		`$1`}, // the error of a limit
 }
 
 func inPlainWords(message string) string {

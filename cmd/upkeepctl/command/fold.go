@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
 // helpColumns is the maximum line width of help texts.
@@ -29,7 +30,7 @@ func foldHelp(root *cobra.Command, out io.Writer) {
 }
 
 // described matches the line of a command or a flag: its name, a gap and its description.
-var described = regexp.MustCompile(`^( +\S.*?   *)\S`)
+var described = lazyregexp.New(`^( +\S.*?   *)\S`)
 
 // fold breaks long lines at spaces. It moves the words that do not fit:
 //

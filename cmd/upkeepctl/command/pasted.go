@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -10,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
 // connectionFlags are the global flags that decide which cluster a command reaches, and as whom.
@@ -19,7 +19,7 @@ var connectionFlags = []string{
 }
 
 // userInEndpoint matches a user and a password in a URL, which the client ignores.
-var userInEndpoint = regexp.MustCompile(`^(\s*(?i:https?)://)[^/]*@`)
+var userInEndpoint = lazyregexp.New(`^(\s*(?i:https?)://)[^/]*@`)
 
 // noteConnection records the connection flags of the command line, which printed commands repeat. Call it before
 // applyEnvironment, because the shell passes its variables to a pasted command by itself.

@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"html"
 	"path"
-	"regexp"
+
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
 // standalonePolicy allows only what a page without a server needs: its own scripts, styles and icon.
@@ -46,7 +47,7 @@ func Standalone(module, title string, data []byte) []byte {
 // Modules in data: URLs cannot import relative paths. So each module has a name, which the import map translates into its data: URL.
 func specifier(module string) string { return "upkeep/" + module }
 
-var imported = regexp.MustCompile(`(\bfrom\s*|\bimport\s*)"(\.[^"]+)"`)
+var imported = lazyregexp.New(`(\bfrom\s*|\bimport\s*)"(\.[^"]+)"`)
 
 // modules returns the data: URLs of a module and of all modules that it imports, by their names.
 func modules(first string) map[string]string {

@@ -8,12 +8,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -59,7 +59,7 @@ func (r *Restorer) saveSafety(ctx context.Context, o Options) (string, error) {
 	return path, nil
 }
 
-var unfinishedSafety = regexp.MustCompile(`^before-restore-[0-9]{8}T[0-9]{6}Z-revision-[0-9]+\.db\.part$`)
+var unfinishedSafety = lazyregexp.New(`^before-restore-[0-9]{8}T[0-9]{6}Z-revision-[0-9]+\.db\.part$`)
 
 // removeUnfinished removes the safety snapshots that a killed process has left unfinished.
 func removeUnfinished(dir string) error {

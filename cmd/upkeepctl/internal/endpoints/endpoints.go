@@ -15,11 +15,12 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
 // Source contains the flags that determine the endpoints.
@@ -47,7 +48,7 @@ func (s *Source) Domain() string { return s.domain }
 
 // bracketedIPv4 matches the beginning of an endpoint such as https://[127.0.0.1]:2379. Many guides have this form,
 // which Go's parser of URLs refuses.
-var bracketedIPv4 = regexp.MustCompile(`^((?i:https?://)?)\[([0-9.]+)\]`)
+var bracketedIPv4 = lazyregexp.New(`^((?i:https?://)?)\[([0-9.]+)\]`)
 
 // Find returns the endpoints.
 func (s *Source) Find(ctx context.Context) ([]string, error) {
