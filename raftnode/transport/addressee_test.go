@@ -66,7 +66,8 @@ func TestRefusalOfStrangerMeansUnavailable(t *testing.T) {
 	})
 }
 
-// A member of etcd checks only the hello of a stream. It must not get the other calls for the previous owner of its address.
+// A member of etcd checks only the hello of a stream. It must not get the other calls for the previous owner of its
+// address.
 func TestNoCallToStrangerWithoutInterceptor(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		network := memnet.New(1)
