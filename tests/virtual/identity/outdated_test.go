@@ -92,6 +92,16 @@ func TestNewMemberOfAnOutdatedCluster(t *testing.T) {
 	})
 }
 
+// A second voter must not stop, because the first one has lost its quorum by adding it.
+func TestNewVoterOfAnOutdatedMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		restartWith(outdatedRelease, c.Member(0))
+		c.AddMember(false)
+		c.Put("together", "1")
+	})
+}
+
 // A member that the upgrade has left out counts as down, whether it has kept running or returns later.
 func TestStraggler(t *testing.T) {
 	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
