@@ -3,14 +3,28 @@ package command
 import (
 	"slices"
 	"strings"
+	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// This file has the parts of TestAnyFullDatabase for stories in which the disk is the limit.
+// If the disk is the limit, the advice works too, and needs no larger disk.
+func TestAnyFullDisk(t *testing.T) {
+	if testing.Short() || virtual.RaceDetector {
+		t.Skip("is slow")
+	}
+	searchSeeds(t, []uint64{18}, func(t *testing.T, seed uint64) {
+		inVirtualTime(t, func(t *testing.T, _ *network) { startStory(t, seed, true).play() })
+	})
+}
 
-// drawDisks makes the disk the limit. Such a story writes twenty times as much, so it has large values and no leases.
+// leastDiskBytes is the smallest disk for which the manual promises that writes come back.
+const leastDiskBytes = 256 << 20
+
+// drawDisks makes the disk the limit. Such a story writes a hundred times as much, in large values and without leases.
 func (p *playedStory) drawDisks() {
-	p.disk = oneOf[int64](p.rng, 56, 64, 80) << 20
+	p.disk = oneOf[int64](p.rng, leastDiskBytes, leastDiskBytes*9/8)
 	p.unequal = p.rng.IntN(2) == 0
 	p.quota = p.disk - 24<<20 // the disk less its reserve and the WAL
 	p.valueBytes = oneOf(p.rng, 9000, 14_000, 50_000)
@@ -37,7 +51,7 @@ func (p *playedStory) sizeDisks() {
 func (p *playedStory) checkDeletionMakesRoom() {
 	p.try("delete")
 	p.try("compact")
-	for range writesPerQuota / 4 {
+	for range p.quota / 4 / p.stepBytes() {
 		if !p.write("import") {
 			p.t.Fatal("the deletion has made no room")
 		}

@@ -74,14 +74,10 @@ func (n *network) paste(text string) (printed string) {
 	if strings.Contains(text, password) {
 		n.t.Error("the text has the password")
 	}
-	for _, command := range regexp.MustCompile("`(upkeepctl [^`\n]*)`").FindAllStringSubmatch(text, -1) {
-		words, err := shellWords(command[1])
-		if err != nil {
-			n.t.Fatalf("%s: %v", command[0], err)
-		}
-		code, out, errOut := n.run("", words[1:]...)
+	for _, words := range commandsIn(n.t, text) {
+		code, out, errOut := n.run("", words...)
 		if code != exitOK {
-			n.t.Fatalf("%s: %s%s", command[0], out, errOut)
+			n.t.Fatalf("%q: %s%s", words, out, errOut)
 		}
 		printed += out
 	}
@@ -89,6 +85,19 @@ func (n *network) paste(text string) (printed string) {
 		n.checkLocal()
 	}
 	return printed
+}
+
+// commandsIn returns the arguments of each call of upkeepctl in a text, as a shell would pass them.
+func commandsIn(t *testing.T, text string) (commands [][]string) {
+	t.Helper()
+	for _, command := range regexp.MustCompile("`(upkeepctl [^`\n]*)`").FindAllStringSubmatch(text, -1) {
+		words, err := shellWords(command[1])
+		if err != nil {
+			t.Fatalf("%s: %v", command[0], err)
+		}
+		commands = append(commands, words[1:])
+	}
+	return commands
 }
 
 // shellWords returns the words of all programs that a shell with the given variables runs for a line.
