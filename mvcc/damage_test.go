@@ -72,6 +72,14 @@ func readers(ctx context.Context) map[string]func(s *Store) error {
 			return err
 		},
 		"range": func(s *Store) error { _, err := s.Range(ctx, all, all, RangeOptions{}); return err },
+		"sorted": func(s *Store) error {
+			_, err := s.Range(ctx, all, all, RangeOptions{Order: Order{By: ByModRevision}})
+			return err
+		},
+		"first by value": func(s *Store) error {
+			_, err := s.Range(ctx, all, all, RangeOptions{Order: Order{By: ByValue}, Limit: 1})
+			return err
+		},
 		"encoded": func(s *Store) error {
 			_, err := s.Encoded(ctx, all, all, RangeOptions{}, func([]byte) {})
 			return err

@@ -9,7 +9,7 @@ import (
 // the call of add.
 //
 // The result has no KVs, and its Bytes are the total length of the encoded pairs. Encoded reads only ranges, not single
-// keys.
+// keys, and opt must have no Order and no Filter.
 func (s *Store) Encoded(ctx context.Context, key, end []byte, opt RangeOptions, add func(pair []byte)) (*RangeResult, error) {
 	if err := s.beginRead(); err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (s *Store) encode(res *RangeResult, buf *buffer, opt RangeOptions, add func
 	for _, raw := range buf.raw {
 		res.Bytes += int64(len(raw))
 	}
-	if opt.MaxBytes > 0 && res.Bytes > opt.MaxBytes {
+	if opt.exceeds(res.Bytes) {
 		return nil
 	}
 	for _, raw := range buf.raw {
@@ -65,7 +65,7 @@ func (s *Store) encodeKeys(res *RangeResult, buf *buffer, opt RangeOptions, add 
 	var scratch []byte
 	for _, kv := range kvs {
 		size := kv.SizeVT()
-		if res.Bytes += int64(size); opt.MaxBytes > 0 && res.Bytes > opt.MaxBytes {
+		if res.Bytes += int64(size); opt.exceeds(res.Bytes) {
 			return nil
 		}
 		if cap(scratch) < size {

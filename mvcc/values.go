@@ -28,6 +28,7 @@ const (
 // buffer is the scratch space of a read. Store.buffers recycles it.
 type buffer struct {
 	found []index.Found
+	keys  []byte   // the memory of the keys in found, after index.Peek
 	order []int32  // indexes in found of the pairs to read from the database; fetch sorts them by revision
 	raw   [][]byte // encoded pairs, in the order of found; they are valid until the view is closed
 }
@@ -77,7 +78,7 @@ func (s *Store) getAt(key []byte, rev int64, opt RangeOptions) (*RangeResult, er
 	if err := view.checkPair(&f, raw); err != nil {
 		return nil, err
 	}
-	if one.res.Bytes = pairBytes + int64(len(raw)); opt.MaxBytes > 0 && one.res.Bytes > opt.MaxBytes {
+	if one.res.Bytes = pairBytes + int64(len(raw)); opt.exceeds(one.res.Bytes) {
 		return nil, &TooLargeError{Estimate: one.res.Bytes}
 	}
 	if err := decode(&one.kv, &f, bytes.Clone(raw), opt.KeysOnly); err != nil {
@@ -143,7 +144,7 @@ func (s *Store) load(res *RangeResult, buf *buffer, opt RangeOptions) ([]*mvccpb
 	if keysOnly {
 		size = 0 // nothing has to be copied, because decode takes the keys from the index
 	}
-	if res.Bytes += int64(size); opt.MaxBytes > 0 && res.Bytes > opt.MaxBytes {
+	if res.Bytes += int64(size); opt.exceeds(res.Bytes) {
 		return dst, nil
 	}
 	arena := make([]byte, 0, size)

@@ -106,13 +106,14 @@ func (e *entry) at(main int64) int {
 func (e *entry) find(main int64, f *Found) bool {
 	if e.newest.main <= main { // the common case
 		f.Rev, f.Created, f.Version, f.Lease = e.newest.revision(), e.created, e.version, e.lease
+		f.Bytes = int(e.newest.bytes)
 		return e.version != 0
 	}
 	i := e.at(main)
 	if i < 0 || e.history()[i].deletion() {
 		return false
 	}
-	f.Rev = e.history()[i].revision()
+	f.Rev, f.Bytes = e.history()[i].revision(), int(e.history()[i].bytes)
 	f.Created, f.Version, f.Lease = 0, 0, 0
 	return true
 }

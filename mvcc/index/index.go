@@ -11,6 +11,9 @@ import (
 // so the writer never waits long.
 const visitsPerHold = 1000
 
+// copiedPerHold bounds the bytes of keys that a reader copies while it holds the lock, for the same reason.
+const copiedPerHold = 64 << 10
+
 // Index maps keys to their revisions. See the package comment for concurrency.
 type Index struct {
 	// mu guards the tree, all its entries, and the ledger. While holding it, take no other lock than leaf.unpacking.
@@ -21,8 +24,9 @@ type Index struct {
 
 // Found is the change of a key that is visible at some revision.
 type Found struct {
-	Key string // owned by the index, immutable
-	Rev revision.Revision
+	Key   string // owned by the index and immutable, except in the result of Peek
+	Rev   revision.Revision
+	Bytes int // the size of the change in the database
 	// Created, Version and Lease belong to the value. They are set only if Rev is the newest change of the key;
 	// otherwise they are 0, and only the database has them.
 	Created, Version, Lease int64
@@ -137,6 +141,25 @@ func (x *Index) Collect(dst []Found, span *Span, main int64, limit int) []Found 
 		return true
 	})
 	return dst
+}
+
+// Peek is like Collect, but for a caller that keeps few of the keys. It does not unpack leaves, and copies the keys to
+// the end of the buffer keys instead. They are valid until the caller reuses this buffer.
+func (x *Index) Peek(dst []Found, keys []byte, span *Span, main int64) ([]Found, []byte) {
+	enough := len(keys) + copiedPerHold
+	x.visit(span, false, func(it item) bool {
+		if len(keys) >= enough {
+			return false
+		}
+		var f Found
+		if it.entry.find(main, &f) {
+			keys = append(keys, it.key...)
+			f.Key = alias(keys[len(keys)-len(it.key):])
+			dst = append(dst, f)
+		}
+		return true
+	})
+	return dst, keys
 }
 
 // visit calls fn for the next keys of the span, and advances the span past them. If fn returns false, visit stops, and

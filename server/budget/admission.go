@@ -17,8 +17,8 @@ type TooLargeError struct {
 }
 
 func (e *TooLargeError) Error() string {
-	return fmt.Sprintf("the response would take about %d MiB of memory, and this member has %d MiB for responses: read the range in pages "+
-		"(limit), or with RangeStream", e.Bytes>>20, e.Limit>>20)
+	return fmt.Sprintf("the response would take about %d MiB of memory, and this member has %d MiB for responses: "+
+		"read the range in pages (limit), or unsorted with RangeStream", e.Bytes>>20, e.Limit>>20)
 }
 
 // Reserve blocks until there is memory for a response of the given size and a processor to read it, or ctx is done.

@@ -7,7 +7,6 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/api/rpc"
-	"github.com/upkeep-kv/upkeep/server/state/apply"
 )
 
 // If a range has a sort target but no sort order, etcd sorts only the first limit + 1 pairs in key order. This file
@@ -52,15 +51,15 @@ func sortLate(r *pb.RangeRequest, response *pb.RangeResponse) {
 	if response == nil || !limitsFirst(r) {
 		return
 	}
-	sorted, _ := apply.Range(context.Background(), fetched{response}, r) // fetched never fails
-	response.Kvs, response.More = sorted.Kvs, sorted.More
-}
-
-// fetched is a store with the pairs of a response.
-type fetched struct{ response *pb.RangeResponse }
-
-func (f fetched) Range(context.Context, []byte, []byte, mvcc.RangeOptions) (*mvcc.RangeResult, error) {
-	return &mvcc.RangeResult{KVs: f.response.Kvs}, nil
+	slices.SortFunc(response.Kvs, mvcc.Order{By: mvcc.Field(r.SortTarget)}.Compare)
+	if int64(len(response.Kvs)) > r.Limit {
+		response.Kvs, response.More = response.Kvs[:r.Limit], true
+	}
+	if r.KeysOnly {
+		for _, kv := range response.Kvs {
+			kv.Value = nil
+		}
+	}
 }
 
 // lateSorts sorts ranges and read-only transactions as etcd does.

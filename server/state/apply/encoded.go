@@ -15,7 +15,8 @@ type EncodedReader interface {
 // Encodable reports whether EncodedRange can serve req. This is the case if req asks for a range of keys in key order,
 // without filters.
 func Encodable(req *pb.RangeRequest) bool {
-	return len(req.RangeEnd) > 0 && !req.CountOnly && inKeyOrder(req) && !hasFilters(req)
+	opt := storeOptions(req, 0)
+	return len(req.RangeEnd) > 0 && !opt.CountOnly && !opt.Selects()
 }
 
 // EncodedRange executes a range request without decoding the pairs. It is faster than Range, and needs half the memory.
@@ -23,14 +24,9 @@ func Encodable(req *pb.RangeRequest) bool {
 // fields except the pairs. If the pairs need more than maxBytes, EncodedRange returns a *mvcc.TooLargeError.
 func EncodedRange(ctx context.Context, r EncodedReader, req *pb.RangeRequest, maxBytes int64, add func(pair []byte),
 ) (*pb.RangeResponse, error) {
-	opt := storeOptions(req, maxBytes)
-	// storeOptions asks for one extra pair, to detect whether there are more pairs than the limit. Here, found.Count
-	// shows this.
-	opt.Limit = max(req.Limit, 0)
-	found, err := r.Encoded(ctx, req.Key, rangeEnd(req.RangeEnd), opt, add)
+	found, err := r.Encoded(ctx, req.Key, rangeEnd(req.RangeEnd), storeOptions(req, maxBytes), add)
 	if err != nil {
 		return nil, err
 	}
-	more := req.Limit > 0 && found.Count > req.Limit
-	return &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: found.Rev}, Count: found.Count, More: more}, nil
+	return responseOf(found), nil
 }

@@ -73,6 +73,36 @@ func TestLate(t *testing.T) {
 	}
 }
 
+// A long search must not delay other commands, even if its result is small.
+func TestLongSelectionIsLate(t *testing.T) {
+	m := newMachine(t, filepath.Join(t.TempDir(), "db"))
+	ops := []*pb.RequestOp{
+		{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k")}}},
+		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{
+			Key: []byte("k"), RangeEnd: []byte("l"), Limit: 1,
+			SortTarget: pb.RangeRequest_MOD, SortOrder: pb.RangeRequest_DESCEND,
+		}}},
+	}
+	for _, keys := range []int{10, 1000} {
+		for i := range keys {
+			m.apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i)}})
+		}
+		value := m.apply(&pb.InternalRaftRequest{Txn: &pb.TxnRequest{Success: ops}})[0].Value
+		l, late := value.(*Late)
+		if late {
+			m.apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k later")}})
+			var err error
+			if value, err = l.Read(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		found := value.(*pb.TxnResponse).Responses[1].GetResponseRange()
+		if late != (keys == 1000) || string(found.Kvs[0].Key) != "k" || found.Count != int64(keys)+1 || !found.More {
+			t.Errorf("%d keys: late is %v, and the result is %v", keys, late, found)
+		}
+	}
+}
+
 // shorten replaces the old values, so that responses with values of different sizes can be compared.
 func shorten(r *pb.TxnResponse) {
 	for _, op := range r.Responses {
