@@ -1,8 +1,10 @@
 package lease
 
 import (
-	"slices"
+	"math"
 	"sync"
+
+	"github.com/google/btree"
 )
 
 // attachments maps each key to its lease, and each lease to its keys. It has a lock of its own, so that copying the
@@ -12,14 +14,23 @@ import (
 type attachments struct {
 	mu      sync.RWMutex
 	byKey   map[string]int64
-	byLease map[int64]map[string]struct{}
+	byLease map[int64]*keySet
+}
+
+// keySet keeps the keys of a lease in ascending order, in which they are listed and deleted.
+type keySet = btree.BTreeG[string]
+
+func newKeySet() *keySet {
+	const degree = 32
+	// The default free list would take more memory than the rest of a set with one key.
+	return btree.NewWithFreeListG(degree, btree.Less[string](), btree.NewFreeListG[string](0))
 }
 
 func (a *attachments) reset() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.byKey = make(map[string]int64)
-	a.byLease = make(map[int64]map[string]struct{})
+	a.byLease = make(map[int64]*keySet)
 }
 
 // attach attaches a key to a lease, and detaches it from its previous lease. ID 0 stands for no lease.
@@ -36,10 +47,10 @@ func (a *attachments) attach(key string, id int64) {
 	}
 	set := a.byLease[id]
 	if set == nil {
-		set = make(map[string]struct{})
+		set = newKeySet()
 		a.byLease[id] = set
 	}
-	set[key] = struct{}{}
+	set.ReplaceOrInsert(key)
 	a.byKey[key] = id
 }
 
@@ -57,8 +68,8 @@ func (a *attachments) detachLocked(key string, id int64) {
 	}
 	delete(a.byKey, key)
 	set := a.byLease[id]
-	delete(set, key)
-	if len(set) == 0 {
+	set.Delete(key)
+	if set.Len() == 0 {
 		delete(a.byLease, id)
 	}
 }
@@ -66,21 +77,34 @@ func (a *attachments) detachLocked(key string, id int64) {
 func (a *attachments) dropLease(id int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for key := range a.byLease[id] {
-		delete(a.byKey, key)
+	if set := a.byLease[id]; set != nil {
+		for key := range set.Ascend {
+			delete(a.byKey, key)
+		}
 	}
 	delete(a.byLease, id)
 }
 
 // attachedTo returns the keys of a lease in ascending order.
 func (a *attachments) attachedTo(id int64) []string {
+	keys, _ := a.first(id, math.MaxInt)
+	return keys
+}
+
+// first returns the first keys of a lease in ascending order, and the number of all its keys.
+func (a *attachments) first(id int64, limit int) (keys []string, count int) {
 	a.mu.RLock()
+	defer a.mu.RUnlock()
 	set := a.byLease[id]
-	keys := make([]string, 0, len(set))
-	for key := range set {
+	if set == nil {
+		return nil, 0
+	}
+	keys = make([]string, 0, min(limit, set.Len()))
+	for key := range set.Ascend {
+		if len(keys) == limit {
+			break
+		}
 		keys = append(keys, key)
 	}
-	a.mu.RUnlock()
-	slices.Sort(keys)
-	return keys
+	return keys, set.Len()
 }

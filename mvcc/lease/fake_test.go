@@ -81,11 +81,11 @@ func (a *attachments) valid() error {
 	defer a.mu.RUnlock()
 	n := 0
 	for id, set := range a.byLease {
-		if id == 0 || len(set) == 0 {
-			return fmt.Errorf("lease %d has a set of %d keys", id, len(set))
+		if id == 0 || set.Len() == 0 {
+			return fmt.Errorf("lease %d has a set of %d keys", id, set.Len())
 		}
-		n += len(set)
-		for key := range set {
+		n += set.Len()
+		for key := range set.Ascend {
 			if a.byKey[key] != id {
 				return fmt.Errorf("key %q is in the set of lease %d, but attached to lease %d", key, id, a.byKey[key])
 			}

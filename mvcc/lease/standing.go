@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// standingHold is the number of leases or keys that Standing visits before it briefly releases the lock.
+// standingHold is the number of leases that Standing visits before it briefly releases the lock.
 const standingHold = 256
 
 // Standing describes a lease and its remaining time.
@@ -68,28 +68,4 @@ func (l *Lessor) leftLocked(it *item, now time.Time) time.Duration {
 		return time.Duration(it.RemainingTTL) * time.Second
 	}
 	return time.Duration(it.TTL) * time.Second
-}
-
-// first returns the first keys of a lease in ascending order, and the number of all its keys. Like Standing, it holds
-// the lock only briefly at a time.
-func (a *attachments) first(id int64, limit int) (keys []string, count int) {
-	inOrder := func() {
-		slices.Sort(keys)
-		keys = keys[:min(limit, len(keys))]
-	}
-	a.mu.RLock()
-	for key := range a.byLease[id] {
-		keys = append(keys, key)
-		if count++; count%standingHold != 0 {
-			continue
-		}
-		a.mu.RUnlock()
-		if len(keys) >= 2*limit+standingHold {
-			inOrder()
-		}
-		a.mu.RLock()
-	}
-	a.mu.RUnlock()
-	inOrder()
-	return keys, count
 }

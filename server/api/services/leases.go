@@ -148,8 +148,9 @@ func (l Leases) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveReque
 		return nil, err
 	}
 	resp := &pb.LeaseTimeToLiveResponse{Header: header, ID: req.ID, TTL: info.Remaining, GrantedTTL: info.Granted}
-	for _, key := range info.Keys {
-		resp.Keys = append(resp.Keys, []byte(key))
+	resp.Keys = make([][]byte, len(info.Keys))
+	for i, key := range info.Keys {
+		resp.Keys[i] = []byte(key)
 	}
 	return resp, nil
 }
