@@ -6,7 +6,9 @@ import (
 	"container/heap"
 	"context"
 	"math"
+	"runtime"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -117,32 +119,16 @@ func loadedBytes(f *index.Found, keysOnly bool) int64 {
 func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
 	buf := s.buffer()
 	defer s.release(buf)
-	sel := selection{opt: opt, limit: cmp.Or(opt.Limit, math.MaxInt64), best: ranking{order: opt.Order}}
-	res, examinedBytes := &RangeResult{}, int64(0)
-	for span := index.NewSpan(key, end); !span.Done(); {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		buf.found, buf.keys = s.index.Peek(buf.found[:0], buf.keys[:0], &span, rev)
-		res.Count += int64(len(buf.found))
-		if opt.Brief {
-			for i := range buf.found {
-				examinedBytes += loadedBytes(&buf.found[i], !sel.needsStored(&buf.found[i]))
-			}
-			if opt.exceeds(examinedBytes) {
-				return nil, &TooLargeError{Estimate: examinedBytes}
-			}
-		}
-		if err := sel.examine(s, buf); err != nil {
-			return nil, err
-		}
+	sel := selection{store: s, opt: opt, limit: cmp.Or(opt.Limit, math.MaxInt64), best: ranking{order: opt.Order}}
+	if err := sel.search(ctx, index.NewSpan(key, end), rev, buf); err != nil {
+		return nil, err
 	}
 	need := sel.need()
 	if opt.exceeds(need) {
 		return nil, &TooLargeError{Estimate: need}
 	}
 	best := sel.best.sorted()
-	res.KVs, res.More = make([]*mvccpb.KeyValue, 0, len(best)), sel.passed > sel.limit
+	res := &RangeResult{KVs: make([]*mvccpb.KeyValue, 0, len(best)), Count: sel.keys, More: sel.passed > sel.limit}
 	for chunk := range slices.Chunk(best, chunkKeys) {
 		err := ctx.Err()
 		if err != nil {
@@ -150,7 +136,8 @@ func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt Ra
 		}
 		buf.found = buf.found[:0]
 		for i := range chunk {
-			buf.found, chunk[i].value = append(buf.found, chunk[i].Found), nil
+			buf.found = append(buf.found, chunk[i].Found)
+			chunk[i] = candidate{} // frees its key and value
 		}
 		if res.KVs, err = s.load(res, buf, RangeOptions{KeysOnly: opt.KeysOnly}); err != nil {
 			return nil, err
@@ -163,12 +150,45 @@ func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt Ra
 // selection is the state of the first pass. If the candidates exceed opt.MaxBytes, it only counts the remaining ones.
 // An estimate from the start of the range would be too high if most of the rest fails the filter.
 type selection struct {
+	store *Store
 	opt   RangeOptions
 	limit int64
 	best  ranking // at most limit candidates; a heap once there are that many
 
+	keys                int64 // all keys in the range
 	bytes, peakBytes    int64 // memory of best: now, and at most
 	passed, passedBytes int64 // all pairs that have passed the filter, and the memory that a read of them would take
+}
+
+// search examines all keys in a span.
+func (sel *selection) search(ctx context.Context, span index.Span, rev int64, buf *buffer) error {
+	opt, examinedBytes := &sel.opt, int64(0)
+	if opt.Filter == (Filter{}) && !opt.Brief { // the number of candidates is known, so their list need not grow
+		if n := sel.store.index.CountUpTo(span, rev, sel.limit); !opt.exceeds(n * pairBytes) {
+			sel.best.list = make([]candidate, 0, n)
+		}
+	}
+	for {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		buf.found, buf.keys = sel.store.index.Peek(buf.found[:0], buf.keys[:0], &span, rev)
+		sel.keys += int64(len(buf.found))
+		if opt.Brief {
+			for i := range buf.found {
+				examinedBytes += loadedBytes(&buf.found[i], !sel.needsStored(&buf.found[i]))
+			}
+			if opt.exceeds(examinedBytes) {
+				return &TooLargeError{Estimate: examinedBytes}
+			}
+		}
+		if err := sel.examine(buf); err != nil || span.Done() {
+			return err
+		}
+		// A read with a small result does not wait for a processor, so hundreds of searches may run at once. If each
+		// used its whole time slice, they would delay Raft by seconds.
+		runtime.Gosched()
+	}
 }
 
 // overflowed reports whether the selection has stopped keeping candidates.
@@ -184,7 +204,7 @@ func (sel *selection) needsStored(f *index.Found) bool {
 }
 
 // examine offers the pairs in buf.
-func (sel *selection) examine(s *Store, buf *buffer) error {
+func (sel *selection) examine(buf *buffer) error {
 	if sel.opt.Order.Descend && sel.opt.Limit > 0 {
 		slices.Reverse(buf.found) // often the best come last, and each of them would replace another
 	}
@@ -201,7 +221,7 @@ func (sel *selection) examine(s *Store, buf *buffer) error {
 	if len(buf.order) == 0 {
 		return nil
 	}
-	view := s.view()
+	view := sel.store.view()
 	defer view.Close()
 	if err := buf.fetch(&view); err != nil {
 		return err
@@ -212,7 +232,8 @@ func (sel *selection) examine(s *Store, buf *buffer) error {
 		if err := decode(&kv, &c.Found, buf.raw[i], false); err != nil {
 			return view.damaged(err)
 		}
-		if c.complete(&kv); sel.opt.Order.By != ByValue {
+		c.complete(&kv)
+		if sel.opt.Order.By != ByValue {
 			c.value = nil
 		}
 		sel.offer(&c)
@@ -274,6 +295,6 @@ func (r *ranking) Swap(i, j int)      { r.list[i], r.list[j] = r.list[j], r.list
 
 // sorted returns the candidates, the best one first.
 func (r *ranking) sorted() []candidate {
-	slices.SortFunc(r.list, func(a, b candidate) int { return r.order.compare(&a, &b) })
+	sort.Sort(sort.Reverse(r))
 	return r.list
 }

@@ -23,7 +23,8 @@ func naiveSelection(all []*mvccpb.KeyValue, opt RangeOptions) (kvs []*mvccpb.Key
 	outside := func(rev int64, b Bounds) bool { return rev < b.Min || (b.Max != 0 && rev > b.Max) }
 	field := map[*mvccpb.KeyValue]string{}
 	for _, kv := range all {
-		if opt.CountOnly || outside(kv.CreateRevision, opt.Filter.Created) || outside(kv.ModRevision, opt.Filter.Modified) {
+		fails := outside(kv.CreateRevision, opt.Filter.Created) || outside(kv.ModRevision, opt.Filter.Modified)
+		if fails || opt.CountOnly {
 			continue
 		}
 		kv = proto.CloneOf(kv)
@@ -100,7 +101,8 @@ func TestSelectionAgainstModel(t *testing.T) {
 		want, more := naiveSelection(all, opt)
 		mustEqual(t, what, describeAll(got.KVs), describeAll(want))
 		if got.Count != int64(len(all)) || got.More != more || opt.exceeds(got.Bytes) {
-			t.Fatalf("%s: count %d, more %v, %d bytes; want %d, %v", what, got.Count, got.More, got.Bytes, len(all), more)
+			t.Fatalf("%s: count %d, more %v, %d bytes; want %d, %v", what, got.Count, got.More, got.Bytes,
+				len(all), more)
 		}
 	}
 	for range 12 {
