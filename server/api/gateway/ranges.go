@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -162,7 +164,7 @@ func (a rangeAnswer) writeRest(w http.ResponseWriter, marshaler runtime.Marshale
 	defer control.SetWriteDeadline(time.Time{})
 	for piece := a.next; ; {
 		_ = control.SetWriteDeadline(time.Now().Add(piecePatience))
-		if err := writePairs(out, marshaler, piece.GetKvs()); err != nil {
+		if err := writePairs(out, piece.GetKvs()); err != nil {
 			return err
 		}
 		// The next piece may wait for memory longer than the deadline. Over HTTP/2, a passed deadline ends a response even if nothing is
@@ -187,18 +189,35 @@ func (a rangeAnswer) writeRest(w http.ResponseWriter, marshaler runtime.Marshale
 	return out.Flush() // returns the first error of any write
 }
 
-func writePairs(out *bufio.Writer, marshaler runtime.Marshaler, kvs []*mvccpb.KeyValue) error {
+func writePairs(out *bufio.Writer, kvs []*mvccpb.KeyValue) error {
 	for _, kv := range kvs {
-		pair, err := marshaler.Marshal(kv)
-		if err != nil {
-			return err
-		}
-		_ = out.WriteByte(',')
-		if _, err := out.Write(pair); err != nil {
+		if _, err := out.Write(appendPair(append(out.AvailableBuffer(), ','), kv)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// appendPair appends the same text as the marshaler would, whose reflection takes two thirds of the time of a range.
+func appendPair(text []byte, kv *mvccpb.KeyValue) []byte {
+	text = append(text, '{')
+	data := func(start string, value []byte) {
+		if len(value) > 0 {
+			text = append(base64.StdEncoding.AppendEncode(append(text, start...), value), `",`...)
+		}
+	}
+	number := func(start string, value int64) {
+		if value != 0 {
+			text = append(strconv.AppendInt(append(text, start...), value, 10), `",`...)
+		}
+	}
+	data(`"key":"`, kv.Key)
+	number(`"create_revision":"`, kv.CreateRevision)
+	number(`"mod_revision":"`, kv.ModRevision)
+	number(`"version":"`, kv.Version)
+	data(`"value":"`, kv.Value)
+	number(`"lease":"`, kv.Lease)
+	return append(bytes.TrimSuffix(text, []byte(",")), '}')
 }
 
 // openMarshaler omits the end of a message whose last field is a list, so that more elements can be appended.
