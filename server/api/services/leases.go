@@ -148,11 +148,22 @@ func (l Leases) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveReque
 		return nil, err
 	}
 	resp := &pb.LeaseTimeToLiveResponse{Header: header, ID: req.ID, TTL: info.Remaining, GrantedTTL: info.Granted}
-	resp.Keys = make([][]byte, len(info.Keys))
-	for i, key := range info.Keys {
-		resp.Keys[i] = []byte(key)
-	}
+	resp.Keys = asBytes(info.Keys)
 	return resp, nil
+}
+
+// asBytes converts many keys with two allocations.
+func asBytes(keys []string) [][]byte {
+	size := 0
+	for _, key := range keys {
+		size += len(key)
+	}
+	converted, free := make([][]byte, len(keys)), make([]byte, size)
+	for i, key := range keys {
+		n := copy(free, key)
+		converted[i], free = free[:n:n], free[n:]
+	}
+	return converted
 }
 
 // List returns the leases that this member has applied. Like etcd, it does not start with a linearizable read, because it must work
