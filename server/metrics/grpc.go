@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 )
 
 type grpcMetrics struct {
-	started, handled, msgReceived, msgSent *prometheus.CounterVec
+	started, handled, msgReceived, msgSent *counterTable
 	seconds                                *prometheus.HistogramVec // nil without --metrics=extensive
 	clientRequests                         *prometheus.CounterVec
 
@@ -40,10 +41,12 @@ type methodMetrics struct {
 }
 
 func (g *grpcMetrics) register(r registrar, extensive bool) {
-	g.started = r.counters("grpc_server_started_total", "Calls that began.", "grpc_type", "grpc_service", "grpc_method")
-	g.handled = r.counters("grpc_server_handled_total", "Calls that ended, by code.", "grpc_type", "grpc_service", "grpc_method", "grpc_code")
-	g.msgReceived = r.counters("grpc_server_msg_received_total", "Messages received.", "grpc_type", "grpc_service", "grpc_method")
-	g.msgSent = r.counters("grpc_server_msg_sent_total", "Messages sent.", "grpc_type", "grpc_service", "grpc_method")
+	labels := []string{"grpc_method", "grpc_service", "grpc_type"}
+	g.started = newCounterTable("grpc_server_started_total", "Calls that began.", labels...)
+	g.handled = newCounterTable("grpc_server_handled_total", "Calls that ended, by code.",
+		slices.Concat([]string{"grpc_code"}, labels)...)
+	g.msgReceived = newCounterTable("grpc_server_msg_received_total", "Messages received.", labels...)
+	g.msgSent = newCounterTable("grpc_server_msg_sent_total", "Messages sent.", labels...)
 	if extensive {
 		g.seconds = r.histograms("grpc_server_handling_seconds", "How long calls take.", prometheus.DefBuckets, "grpc_type", "grpc_service", "grpc_method")
 	}
@@ -63,7 +66,7 @@ func (g *grpcMetrics) createDeclared() {
 		g.methods.get(m, g.newMethod)
 		// Prometheus would miss the first failure of a method if the counter began with it.
 		for code := codes.OK; code <= codes.Unauthenticated; code++ {
-			g.handled.WithLabelValues(m.kind, m.service, m.name, code.String())
+			g.handled.with(code.String(), m.name, m.service, m.kind)
 		}
 	}
 }
@@ -81,9 +84,9 @@ func (g *grpcMetrics) method(kind, service, name string) *methodMetrics {
 func (g *grpcMetrics) newMethod(m method) *methodMetrics {
 	of := &methodMetrics{
 		method:    m,
-		started:   g.started.WithLabelValues(m.kind, m.service, m.name),
-		received:  g.msgReceived.WithLabelValues(m.kind, m.service, m.name),
-		sent:      g.msgSent.WithLabelValues(m.kind, m.service, m.name),
+		started:   g.started.with(m.name, m.service, m.kind),
+		received:  g.msgReceived.with(m.name, m.service, m.kind),
+		sent:      g.msgSent.with(m.name, m.service, m.kind),
 		succeeded: g.result(m, codes.OK),
 	}
 	if g.seconds != nil {
@@ -94,7 +97,7 @@ func (g *grpcMetrics) newMethod(m method) *methodMetrics {
 
 func (g *grpcMetrics) result(m method, code codes.Code) prometheus.Counter {
 	return g.results.get(result{m, code}, func(r result) prometheus.Counter {
-		return g.handled.WithLabelValues(r.kind, r.service, r.name, r.code.String())
+		return g.handled.with(r.code.String(), r.name, r.service, r.kind)
 	})
 }
 

@@ -4,9 +4,13 @@ import (
 	"fmt"
 	"net/http"
 	"runtime"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/klauspost/compress/gzhttp"
+	"github.com/klauspost/compress/gzip"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -53,12 +57,23 @@ func New(registry *prometheus.Registry, extensive bool) *Metrics {
 // All alerts depend on this page, so a faulty series is only left out, and counted as an error of the handler.
 func (m *Metrics) Handler() http.Handler {
 	options := promhttp.HandlerOpts{Registry: m.registry, ErrorHandling: promhttp.ContinueOnError}
-	return promhttp.InstrumentMetricHandler(m.registry, promhttp.HandlerFor(prometheus.GathererFunc(m.gather), options))
+	options.DisableCompression = true // its level of gzip would take almost half of the time of a scrape
+	plain := promhttp.HandlerFor(prometheus.GathererFunc(m.gather), options)
+	compress, err := gzhttp.NewWrapper(gzhttp.EnableZstd(false), gzhttp.CompressionLevel(gzip.BestSpeed))
+	if err != nil {
+		panic("metrics: " + err.Error()) // the options are constant
+	}
+	return compress(promhttp.InstrumentMetricHandler(m.registry, plain))
 }
 
 func (m *Metrics) gather() ([]*dto.MetricFamily, error) {
 	m.declare.Do(m.createDeclared)
-	return m.registry.Gather()
+	families, err := m.registry.Gather()
+	for _, table := range []*counterTable{m.started, m.handled, m.msgReceived, m.msgSent} {
+		families = table.appendTo(families)
+	}
+	slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return families, err
 }
 
 // Identity contains the values of labels that identify a server.

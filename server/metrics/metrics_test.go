@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"bufio"
+	"compress/gzip"
 	"errors"
 	"fmt"
 	"net/http"
@@ -264,6 +266,30 @@ func TestHandler(t *testing.T) {
 	}
 }
 
+// Prometheus asks for gzip, and may ask for protobuf.
+func TestCompressedScrape(t *testing.T) {
+	for _, kind := range []expfmt.FormatType{expfmt.TypeTextPlain, expfmt.TypeProtoDelim} {
+		request, recorder := httptest.NewRequest(http.MethodGet, "/metrics", nil), httptest.NewRecorder()
+		request.Header.Set("Accept-Encoding", "gzip")
+		request.Header.Set("Accept", string(expfmt.NewFormat(kind)))
+		used().Handler().ServeHTTP(recorder, request)
+		body, err := gzip.NewReader(recorder.Body)
+		if err != nil || recorder.Header().Get("Content-Encoding") != "gzip" {
+			t.Fatalf("headers %v: %v", recorder.Header(), err)
+		}
+		var family dto.MetricFamily
+		decoder := expfmt.NewDecoder(bufio.NewReader(body), expfmt.ResponseFormat(recorder.Header()))
+		for family.GetName() != "grpc_server_started_total" {
+			if err := decoder.Decode(&family); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if calls := family.GetMetric(); len(calls) != 2 || calls[0].GetCounter().GetValue() != 1 {
+			t.Errorf("want one put and no range: %v", calls)
+		}
+	}
+}
+
 func TestConcurrentUse(t *testing.T) {
 	m := New(prometheus.NewRegistry(), false)
 	var wg sync.WaitGroup
@@ -298,7 +324,7 @@ func TestMethodsWithTheSameName(t *testing.T) {
 	}
 	for service, want := range calls {
 		var metric dto.Metric
-		err := m.handled.WithLabelValues("unary", service, "Status", "OK").Write(&metric)
+		err := m.handled.with("OK", "Status", service, "unary").Write(&metric)
 		if got := metric.GetCounter().GetValue(); err != nil || got != want {
 			t.Errorf("%s has %g calls, want %g (%v)", service, got, want, err)
 		}

@@ -84,7 +84,11 @@ func (e *Servers) Open(services rpc.Deps, options rpc.Options, peers *grpc.Serve
 		extra.Unary, extra.Stream = i.Interceptors()
 	}
 	e.clients = rpc.NewServer(services, options, extra)
-	for service, info := range e.clients.GetServiceInfo() {
+	served := e.clients.GetServiceInfo()
+	for service, info := range served {
+		if rpc.IsAlias(service, served) {
+			continue // hardly any client calls it, and its idle counters would be a third of each scrape
+		}
 		for _, method := range info.Methods {
 			m.DeclareMethod(methodKind(method), service, method.Name)
 		}

@@ -33,6 +33,13 @@ func registerBoth(s grpc.ServiceRegistrar, desc *grpc.ServiceDesc, impl any) {
 	s.RegisterService(&etcd, impl)
 }
 
+// IsAlias reports whether service is our own name for a service that is also served under etcd's name.
+func IsAlias(service string, served map[string]grpc.ServiceInfo) bool {
+	etcdName, own := strings.CutPrefix(service, ownPrefix)
+	_, both := served[etcdName]
+	return own && both
+}
+
 // registerReflection allows tools such as grpcurl to list and describe the services, under both names.
 func registerReflection(s reflection.GRPCServer) {
 	opts := reflection.ServerOptions{Services: s, DescriptorResolver: theResolver}
