@@ -124,7 +124,7 @@ func (p *pair) fillForOptions() error {
 	}
 	const keys = 13 // so many that a stream needs two messages
 	for n := range keys {
-		if err := put(n*5%keys, 0); err != nil {
+		if err := put(n*5%keys, keys+n); err != nil {
 			return err
 		}
 	}
@@ -161,7 +161,8 @@ func rangeOptions(rev int64) (all []*pb.RangeRequest) {
 	vary(func(r *pb.RangeRequest, i int) { r.SortOrder = pb.RangeRequest_SortOrder(i) }, 3)
 	limits := []int64{0, 1, 5, math.MaxInt64, -1}
 	vary(func(r *pb.RangeRequest, i int) { r.Limit = limits[i] }, len(limits))
-	vary(func(r *pb.RangeRequest, i int) { r.Revision = int64(i) * (rev - 5) }, 2)
+	// The last six puts change one key. Between them, its version ties with that of another key.
+	vary(func(r *pb.RangeRequest, i int) { r.Revision = int64(i) * (rev - 6) }, 2)
 	vary(func(r *pb.RangeRequest, i int) { r.KeysOnly = both[i] }, 2)
 	vary(func(r *pb.RangeRequest, i int) { r.CountOnly = both[i] }, 2)
 	vary(func(r *pb.RangeRequest, i int) { r.Serializable = both[i] }, 2)
