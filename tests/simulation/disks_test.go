@@ -23,10 +23,10 @@ const (
 	// leastDiskBytes is the smallest disk for which the manual promises that a quarter fits.
 	leastDiskBytes = reserve.LeastDisk
 	// The smallest disk holds groupsOnDisk groups. A group is the keys that one transaction writes.
-	groupsOnDisk = 200
+	groupsOnDisk = 400
 	// The retention keeps retainedGroups transactions, and the data has at most mostGroups. Together with the unused
 	// space in pages, this stays below a quarter of the disk.
-	retainedGroups, mostGroups = 8, 28
+	retainedGroups, mostGroups = 16, 56
 )
 
 // diskLoad overwrites groups of keys at a steady rate.
