@@ -172,7 +172,7 @@ func (m *testMember) view(t *testing.T) *clusterView {
 	t.Cleanup(agent.Close)
 	own := &memberFigures{
 		id: self, cfg: config.Default(), clock: time.Now, state: m.state, alarms: m.alarms(), node: m, peers: m,
-		votes: &reconfig.Votes{}, disk: dataDisk{dir: t.TempDir()}, space: &quota.DiskSpace{},
+		votes: &reconfig.Votes{}, space: quota.NewDiskSpace(t.TempDir(), "", nil, zap.NewNop()),
 		account: func() *schedulepb.Account { return nil },
 		jobs:    &Jobs{}, defrag: &defragmenter{}, agent: agent, settings: RoomSettings(config.Default()),
 		commits: lifetime.CommitStall{Backend: m.state.Backend, Limit: time.Minute},
