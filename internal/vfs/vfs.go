@@ -64,6 +64,12 @@ type File interface {
 	Datasync() error
 }
 
+// Writer is the part of a File, or of an os.File, that writes.
+type Writer interface {
+	io.Writer
+	io.WriterAt
+}
+
 // ReadFile returns the content of a file.
 func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.Open(name)

@@ -27,9 +27,9 @@ const writeBackBytes = 256 << 10
 func NewWriteBackWriter(f io.Writer) io.Writer {
 	switch f := f.(type) {
 	case osFile:
-		return &writeBackWriter{file: f.File, writeBack: WriteBack}
+		return NewWriteBackWriter(f.File)
 	case *os.File:
-		return &writeBackWriter{file: f, writeBack: WriteBack}
+		return &writeBackWriter{file: f, to: Appending(f), writeBack: WriteBack}
 	}
 	return f
 }
@@ -38,7 +38,7 @@ func NewWriteBackWriter(f io.Writer) io.Writer {
 // is not for paced jobs, whose rests depend on how long the disk has taken.
 func WriteBehind(w io.Writer) io.Writer {
 	if w, ok := w.(*writeBackWriter); ok {
-		return &writeBackWriter{file: w.file, writeBack: StartWriteBack}
+		return &writeBackWriter{file: w.file, to: w.to, writeBack: StartWriteBack}
 	}
 	return w
 }
@@ -46,13 +46,14 @@ func WriteBehind(w io.Writer) io.Writer {
 type writeBackWriter struct {
 	writeBack func(*os.File) error
 	file      *os.File
+	to        io.Writer // writes to file
 	written   int
 }
 
 func (w *writeBackWriter) Write(p []byte) (n int, err error) {
 	for len(p) > 0 && err == nil {
 		var now int
-		now, err = w.file.Write(p[:min(len(p), writeBackBytes-w.written)])
+		now, err = w.to.Write(p[:min(len(p), writeBackBytes-w.written)])
 		n, p = n+now, p[now:]
 		if w.written += now; w.written >= writeBackBytes && err == nil {
 			w.written = 0

@@ -98,6 +98,7 @@ type transfer struct {
 	unsynced     uint64
 	hash         hash.Hash
 	file         vfs.File
+	to           io.Writer // writes to file
 }
 
 // imageFile is the name of a received image in the snapshot directory, until its recipient moves it. The next start
@@ -171,7 +172,7 @@ func (r *receiver) begin(header *peerpb.SnapshotHeader, index, offset uint64) (e
 		}
 		r.mu.transfer = &transfer{
 			id: header.Id, image: header.Image, from: header.Hello.GetFrom(), path: path, final: final,
-			size: header.SizeBytes, hash: newChecksum(), file: file,
+			size: header.SizeBytes, hash: newChecksum(), file: file, to: vfs.Appending(file),
 		}
 	}
 	r.mu.transfer.hasStream = true
@@ -259,7 +260,7 @@ func (r *receiver) write(epoch uint64, chunk *peerpb.SnapshotChunk) error {
 	if chunk.Offset != t.offset || uint64(len(chunk.Data)) > t.size-t.offset {
 		return errOffset
 	}
-	if _, err := t.file.Write(chunk.Data); err != nil {
+	if _, err := t.to.Write(chunk.Data); err != nil {
 		r.discardLocked()
 		return localError(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
@@ -37,7 +38,7 @@ func (r *Restorer) Serve(ctx context.Context, first *upkeeppb.RestoreRequest, ne
 		// The safety snapshot and the staged file need as much space as the snapshot itself, so the snapshot may use only a third of the
 		// free space.
 		limit := reserve.Measured(r.FreeBytes(r.SnapDir)) / 3
-		if err := errors.Join(receiveChunks(file, limit, first, next), file.Close()); err != nil {
+		if err := errors.Join(receiveChunks(vfs.Appending(file), limit, first, next), file.Close()); err != nil {
 			return err
 		}
 	}

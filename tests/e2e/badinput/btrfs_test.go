@@ -19,14 +19,14 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
-func newBtrfs(t *testing.T, mebibytes int64) smallDisk {
+func newLoopDisk(t *testing.T, fileSystem string, mebibytes int64) smallDisk {
 	t.Helper()
 	dir, image := t.TempDir(), filepath.Join(t.TempDir(), "image")
 	check(t, os.WriteFile(image, nil, 0o600))
 	check(t, os.Truncate(image, mebibytes<<20))
-	for _, words := range [][]string{{"mkfs.btrfs", "-q", image}, {"mount", "-o", "loop", image, dir}} {
+	for _, words := range [][]string{{"mkfs." + fileSystem, "-q", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("the test needs Btrfs on a loop device: %v: %s", err, out)
+			t.Skipf("the test needs %s on a loop device: %v: %s", fileSystem, err, out)
 		}
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
@@ -39,7 +39,7 @@ func TestFullBtrfs(t *testing.T) {
 	longrun.Only(t)
 	for name, copies := range map[string]bool{"with copy-on-write": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			disk := newBtrfs(t, 400)
+			disk := newLoopDisk(t, "btrfs", 400)
 			if !copies {
 				check(t, exec.Command("chattr", "+C", disk.dir).Run())
 			}
