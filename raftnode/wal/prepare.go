@@ -80,12 +80,17 @@ func (p *preparer) run() {
 // By then, a full disk may have space again.
 func (p *preparer) fillUntilTaken(next *prepared) bool {
 	var fillTimer <-chan time.Time // fires when more zeroes may be written; nil if none are needed
+	spaceTicker := time.NewTicker(spaceRetry)
+	defer spaceTicker.Stop()
 	for {
 		select {
 		case p.ready <- *next:
 			return true
 		case <-p.stop:
 			return false
+		case <-spaceTicker.C:
+			p.giveWay(next)
+			continue
 		case <-p.soon:
 		case <-fillTimer:
 			next.fillMore(p.fs)
@@ -97,18 +102,43 @@ func (p *preparer) fillUntilTaken(next *prepared) bool {
 	}
 }
 
-// fillMore writes zeroes to the next part of the segment. If this fails, it removes the segment and records the error.
+// fillMore writes zeroes to the next part of the segment.
 func (n *prepared) fillMore(fsys vfs.FS) {
+	if n.err != nil {
+		return
+	}
 	end := min(n.filled+fillBytes, n.bytes)
 	err := fill(n.file, n.filled, end)
 	if err == nil {
 		err = n.file.Datasync()
 	}
 	if err != nil {
-		n.err = errors.Join(err, n.file.Close(), fsys.Remove(n.path))
+		n.fail(fsys, err)
 		return
 	}
 	n.filled = end
+}
+
+// giveWay shortens the segment if the disk has filled up since it was prepared. A member that writes little would
+// otherwise hold its space forever, and refuse writes for the lack of it.
+func (p *preparer) giveWay(n *prepared) {
+	if n.err != nil {
+		return
+	}
+	bytes := p.options.nextSegmentBytes(p.dir, n.bytes)
+	if bytes > n.bytes/2 {
+		return
+	}
+	// A journaling file system frees the space only with the sync.
+	if err := errors.Join(n.file.Truncate(bytes), n.file.Sync()); err != nil {
+		n.fail(p.fs, err)
+	}
+	n.bytes, n.filled = bytes, min(n.filled, bytes)
+}
+
+// fail removes the segment, and records the error.
+func (n *prepared) fail(fsys vfs.FS, err error) {
+	n.err = errors.Join(err, n.file.Close(), fsys.Remove(n.path))
 }
 
 func (p *preparer) prepare() prepared {

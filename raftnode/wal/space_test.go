@@ -192,6 +192,44 @@ func TestNoAttemptsOnAFullDisk(t *testing.T) {
 	must(t, w.Close())
 }
 
+// Another program fills the disk. The prepared segment gives its space back, and is still good for the log.
+func TestPreparedSegmentGivesWay(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		must(t, Bootstrap(fsys, testDir, testMetadata, BootstrapState{}))
+		const leastSegmentBytes, segmentBytes, diskBytes = 1 << 20, 4 << 20, 1 << 30
+		var taken atomic.Int64
+		metered := meteredDisk(fsys, diskBytes).FreeBytes
+		options := Options{SegmentBytes: segmentBytes, FreeBytes: func(dir string) (int64, error) {
+			free, err := metered(dir)
+			return free - taken.Load(), err
+		}}
+		w, _, err := Open(fsys, testDir, options)
+		must(t, err)
+		appendUntil(t, w, 1, 20) // so that the next segment is filled with zeroes
+		time.Sleep(time.Minute)
+		taken.Store(diskBytes - 2*segmentBytes)
+		if free, _ := options.FreeBytes(testDir); free != 0 {
+			t.Fatalf("%d bytes are free beside the two segments", free)
+		}
+		time.Sleep(2 * spaceRetry)
+		if free, _ := options.FreeBytes(testDir); free != segmentBytes-leastSegmentBytes {
+			t.Errorf("the log has returned %d bytes", free)
+		}
+
+		appendUntil(t, w, 21, 45)
+		if w.Segments() != 2 || w.SegmentBytes() != leastSegmentBytes {
+			t.Errorf("%d segments, the last with %d bytes", w.Segments(), w.SegmentBytes())
+		}
+		afterCut, recovered, err := Open(fsys.CrashClone(0), testDir, Options{SegmentBytes: segmentBytes})
+		must(t, err)
+		if len(recovered.Entries) != 45 {
+			t.Errorf("%d entries after a power cut", len(recovered.Entries))
+		}
+		must(t, errors.Join(afterCut.Close(), w.Close()))
+	})
+}
+
 // forgetful is a file system that notices only in a sync that it is full, and then drops the data of the last write.
 type forgetful struct {
 	vfs.FS
