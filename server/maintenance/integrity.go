@@ -67,6 +67,9 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 		p.Reason = fmt.Sprintf("the members' histories were last compared at %s", time.Unix(0, last.Ended).UTC().Format(time.RFC3339))
 	}
 	p.Blocked = Gate(in)
+	if i := slices.IndexFunc(in.Members, awaitsState); i >= 0 { // it could not be compared
+		p.Blocked = NameOf(in.Members[i]) + " has no room for the leader's database"
+	}
 	if p.Blocked == "" {
 		p.NextAt, p.Blocked = backOff(in, schedulepb.Kind_CHECK, leader.Member)
 	}

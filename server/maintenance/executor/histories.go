@@ -43,6 +43,8 @@ type histories struct {
 	healer  *repair.Healer
 	digests *digest.Recorder
 	figures func(context.Context) []*schedulepb.Figures // of all members; nil in CheckInitially
+	// lacksRoom reports whether this member has refused the state of the leader for lack of space, and still needs it.
+	lacksRoom func() bool
 }
 
 func newHistories(of *Member) histories {
@@ -50,6 +52,7 @@ func newHistories(of *Member) histories {
 		id: of.ID, store: of.State.Store, cluster: of.State.Cluster, alarms: newAlarms(of),
 		node: of.Node, peers: of.Transport, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,
 		sizes: of.State.Backend.Sizes, healer: of.Healer, digests: of.State.Digests,
+		lacksRoom: func() bool { return of.Transport.RoomForState(of.Node.AppliedIndex()) > 0 },
 	}
 }
 

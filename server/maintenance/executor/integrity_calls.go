@@ -3,11 +3,13 @@ package executor
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
@@ -47,7 +49,7 @@ type integrityService struct {
 }
 
 func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (*peerpb.DigestResponse, error) {
-	if err := s.h.node.LinearizableRead(ctx); err != nil {
+	if err := s.h.catchUp(ctx); err != nil {
 		return nil, apierror.Status(err)
 	}
 	parts, err := s.h.digests.Of(ctx, r.Task)
@@ -55,6 +57,31 @@ func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (
 		return nil, excuse
 	}
 	return &peerpb.DigestResponse{Parts: parts}, apierror.Status(err)
+}
+
+// errNoRoomForState is the answer of a member that cannot catch up.
+var errNoRoomForState = status.Error(codes.ResourceExhausted, "its disk has no room for the leader's database")
+
+// catchUp waits until this member has applied all committed entries. It gives up once there is no room for the leader's
+// state, because the open task would keep the leader from shrinking its file.
+func (h histories) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		for !h.lacksRoom() {
+			if routine.Sleep(ctx, time.Second) != nil {
+				return
+			}
+		}
+		cancel(errNoRoomForState)
+	})
+	err := h.node.LinearizableRead(ctx)
+	if err != nil && context.Cause(ctx) == errNoRoomForState {
+		return errNoRoomForState
+	}
+	return err
 }
 
 func (s integrityService) Contradict(

@@ -53,7 +53,7 @@ func (p PeerService) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashK
 	if r.Revision > p.m.member.State.Store.Revision() {
 		// The caller has applied the requested revision, so it is committed. A linearizable read waits until this member has applied it as
 		// well.
-		if err := p.m.member.Node.LinearizableRead(ctx); err != nil {
+		if err := p.m.histories.catchUp(ctx); err != nil {
 			return nil, apierror.Status(err)
 		}
 	}
