@@ -103,7 +103,7 @@ func (b *Backend) chunkBytes() int64 {
 	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
 		onDisk := free / chunksInFreeSpace
 		if onDisk < most && vfs.OverwritingOf(b.cfg.Path) == vfs.InPlace {
-			onDisk += b.sizes.reusable() / chunksInFreeSpace
+			onDisk += b.ReusableOnDisk() / chunksInFreeSpace
 		}
 		most = min(most, onDisk)
 	}

@@ -27,11 +27,12 @@ const (
 
 var crashSteps = []string{
 	"create", "copy", "verify", "sync", "swap", "swapped", "snapshot copy", "snapshot verify", "snapshot done", "snapshot image",
+	"hole",
 }
 
 // TestCrashChild is not a test. TestKilledDuringDefrag runs it as a child process and kills it. It
-// applies entries, compacts, defragments and takes snapshots without pause. Entry i writes revision
-// i+1 and one of a hundred leases.
+// applies entries, compacts, makes holes, defragments and takes snapshots without pause. Entry i writes
+// revision i+1 and one of a hundred leases.
 func TestCrashChild(t *testing.T) {
 	path := os.Getenv(crashDirEnv)
 	if path == "" {
@@ -57,6 +58,13 @@ func TestCrashChild(t *testing.T) {
 			_, err := b.Defrag(context.Background(), DefragOptions{})
 			must(t, err)
 			fmt.Println("defragmented")
+		}
+	})
+	wg.Go(func() {
+		for {
+			if err := b.makeHoles(context.Background()); b.Sizes().MakesHoles && err != errPagesInUse {
+				must(t, err)
+			}
 		}
 	})
 	wg.Go(func() {

@@ -47,7 +47,8 @@ type DefragResult struct {
 // cannot be synced after the switch, the new file is in use, and commits have failed permanently.
 //
 // The error is ErrBusy if another defragmentation is running, ErrNoDiskSpace if the copy would not
-// fit on the disk, and ErrCopyDiffers if the two files do not have the same content.
+// fit on the disk even with the space of the free pages (holes.go), and ErrCopyDiffers if the two files do not
+// have the same content.
 func (b *Backend) Defrag(ctx context.Context, opts DefragOptions) (DefragResult, error) {
 	ctx, done, err := b.jobs.start(ctx)
 	if err != nil {
@@ -82,7 +83,14 @@ type defrag struct {
 // run goes through the phases. Commits continue during all but the last one.
 func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 	d.result.SizeBefore = d.b.Sizes().File
-	if d.copier, err = newCopier(ctx, d.b, opts.Progress); err != nil {
+	d.copier, err = newCopier(ctx, d.b, opts.Progress)
+	if d.b.fitsWithHoles(err) {
+		if err := d.b.makeHoles(ctx); err != nil {
+			return fmt.Errorf("a copy needs the disk space of the free pages: %w", err)
+		}
+		d.copier, err = newCopier(ctx, d.b, opts.Progress)
+	}
+	if err != nil {
 		return err
 	}
 	defer d.discard()

@@ -18,6 +18,7 @@
 //	                  copy_journal.go       the keys that change meanwhile
 //	                  copy_verify.go        comparing the copy with the original
 //	                  swap.go               switching to another file
+//	                  holes.go              making room for the copy on a full disk
 //	quota             sizes.go              what the file takes; sample.go predicts what a copy would take
 //	                  quota.go              making writes wait for pages that are about to become free
 //	snapshot          snapshot.go           sending the file

@@ -42,6 +42,9 @@ func (b *Backend) unused() int64 {
 // ReusableBytes returns the size of the free pages that writes can probably use before the file has to grow.
 func (b *Backend) ReusableBytes() int64 { return b.sizes.reusable() }
 
+// ReusableOnDisk is like ReusableBytes, but leaves out the pages that are holes.
+func (b *Backend) ReusableOnDisk() int64 { return max(0, b.sizes.reusable()-b.sizes.holes.Load()) }
+
 // nextReserve returns the reserve for a task that begins now. It leaves half of the unused space to writes. Otherwise,
 // each compaction of a nearly full database would stop them.
 func (b *Backend) nextReserve() int64 {

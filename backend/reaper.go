@@ -172,7 +172,7 @@ func (n *namelessFiles) bytes() (sum int64) {
 	n.files = slices.DeleteFunc(n.files, func(f *os.File) bool {
 		info, err := f.Stat()
 		if err == nil {
-			sum += info.Size()
+			sum += vfs.AllocatedBytes(info)
 		}
 		return err != nil
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // Sizes contains the sizes of a database in bytes.
@@ -27,11 +28,19 @@ type Sizes struct {
 	Pending int64
 	// OpenReadTxs is the number of open views and snapshots.
 	OpenReadTxs int64
+	// Holes is the size of the free pages that a defragmentation has returned to the disk before its copy was complete.
+	// They are room below the quota, but not on the disk.
+	Holes int64
+	// MakesHoles reports whether the file system lets a defragmentation do this.
+	MakesHoles bool
 }
 
 // Live returns the size of the data that a copy of the database has to contain. It excludes the
 // free pages and those that the last commit has freed, for example at the end of a compaction.
 func (s Sizes) Live() int64 { return s.InUse - s.Freed }
+
+// FreeOnDisk returns the size of the free pages that have space on the disk.
+func (s Sizes) FreeOnDisk() int64 { return max(0, s.File-s.Live()-s.Holes) }
 
 // sizeGauges are written by the committer and may be read by any goroutine.
 type sizeGauges struct {
@@ -42,10 +51,20 @@ type sizeGauges struct {
 	// gaps is the part of free that was left when the file last grew. Large values need consecutive pages, so these
 	// pages were of no use.
 	gaps atomic.Int64
+
+	holes      atomic.Int64
+	makesHoles bool // set by Open
 }
 
 // reusable returns the size of the free pages that new data can probably use.
 func (s *sizeGauges) reusable() int64 { return s.free.Load() - s.gaps.Load() }
+
+// measureHoles sets holes from the file of the newest state, because they outlast a restart.
+func (s *sizeGauges) measureHoles(newest *sharedTx) {
+	if info, err := newest.file.Stat(); err == nil && s.makesHoles {
+		s.holes.Store(max(0, newest.tx.Size()-vfs.AllocatedBytes(info)))
+	}
+}
 
 // pageAccounts counts the pages of a file by their use. The reachable pages belong to the trees of the
 // current state. Other pages are free, unless an open view of an older state still needs them.
@@ -87,6 +106,7 @@ func (b *Backend) Sizes() Sizes {
 	return Sizes{
 		File: b.sizes.file.Load(), InUse: b.sizes.inUse.Load(), Freed: b.sizes.freed.Load(),
 		Pending: b.pipeline.pendingBytes.Load(), OpenReadTxs: b.views.Load(),
+		Holes: b.sizes.holes.Load(), MakesHoles: b.sizes.makesHoles,
 	}
 }
 

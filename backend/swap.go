@@ -111,6 +111,7 @@ func (b *Backend) install(shared *sharedTx) {
 	b.state.Store(s)
 	b.accounts = accountsOf(shared)
 	b.sizes.set(shared, b.accounts, 0)
+	b.sizes.measureHoles(shared)
 	if old != nil {
 		old.shared.unref()
 	}

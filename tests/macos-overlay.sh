@@ -40,11 +40,11 @@ overlay "$library/net/sock_posix_linux.go" "$library/net/sock_posix.go" \
   '/ listenStream\(/,/^}/ { s/syscall.Bind/bindLikeMacOS/; s/listenFunc/listenLikeMacOS/ }'
 edit net/sock_posix.go 's|^//go:build (.*)|//go:build !linux \&\& (\1)|'
 
-# files SYSTEM lists our files for a system. Those that allocate disk space need system calls that the other one lacks.
+# files SYSTEM lists our files for a system. Those for disk space need system calls that the other one lacks.
 files() {
   local each='{{$.Dir}}/{{println .}}{{end}}'
   GOOS=$1 go list -find -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... |
-    grep -Ev '/internal/vfs/os_(linux|darwin)\.go$' | sort
+    grep -Ev '/internal/vfs/(os|punch)_(linux|darwin)\.go$' | sort
 }
 files linux >"$out/linux"
 files darwin >"$out/darwin"

@@ -40,7 +40,7 @@ func (d *disk) freeBytes(dir string) (int64, error) {
 	case s.full:
 		return 0, nil
 	case s.left > 0 && (s.leftIn == "" || s.leftIn == dir):
-		return s.left, nil
+		return s.left + holeBytes(filepath.Join(dir, "db")), nil
 	case s.size > 0:
 		return max(0, s.size-usedBytes(s.root())), nil
 	}
@@ -59,13 +59,23 @@ func usedBytes(root string) (sum int64) {
 			return nil
 		}
 		if info, err := entry.Info(); err == nil && entry.Name() == "db" {
-			sum += min(info.Size(), writtenBytes(path))
+			sum += min(info.Size(), writtenBytes(path)) - holeBytes(path)
 		} else if err == nil {
 			sum += info.Size()
 		}
 		return nil
 	})
 	return sum
+}
+
+// holeBytes returns the size of the pages of a database that its member has returned to the disk.
+func holeBytes(path string) int64 {
+	written := writtenBytes(path) // first, because a commit writes its meta page last
+	info, err := os.Stat(path)
+	if err != nil || vfs.OverwritingOf(path) != vfs.InPlace { // the others may compress
+		return 0
+	}
+	return max(0, min(info.Size(), written)-vfs.AllocatedBytes(info))
 }
 
 // writtenBytes returns the size of the pages of a database, or 0 if it cannot be read. bbolt extends its file ahead of

@@ -18,10 +18,10 @@ func (m *Member) SetDisk(free int64, full *schedulepb.FullDisk) {
 		// A file that has grown has no free pages. What a compaction rewrites does not count, because it would make the
 		// limit fall with each write.
 		grown := reserve.Needs{Others: m.Needs.Others, Tombstones: m.Needs.Tombstones}
-		m.Disk = max(m.File+reserve.Divide(free, grown).Spare, leastDisk)
+		m.Disk = max(m.File-m.Needs.Holes+reserve.Divide(free, grown).Spare, leastDisk)
 	}
 	if full != nil && free >= full.Needed { // it is the disk of the log, so no step helps
-		m.DiskFree = 0
+		m.DiskFree, m.Needs.MakesHoles = 0, false
 	}
 }
 
@@ -46,16 +46,21 @@ func (m Member) Target() int64 {
 	return m.Quota
 }
 
-// DiskHolds reports whether the disk has space for a copy of the given size.
+// DiskHolds reports whether the disk has space for a copy of the given size, after the step that leads to it.
 func (m Member) DiskHolds(copyBytes int64) bool {
-	return m.DiskFree >= backend.DiskForCopy(copyBytes)
+	free := m.DiskFree
+	if m.Needs.MakesHoles {
+		// The step frees more pages, but may leave the others half empty.
+		free += m.Needs.Reusable + max(0, m.Packed[Defragment]-2*copyBytes)
+	}
+	return free >= backend.DiskForCopy(copyBytes)
 }
 
 // DiskTakesWrites reports whether a full disk accepts writes again once the content has the given size.
 func (m Member) DiskTakesWrites(content int64) bool {
 	free, freed := m.DiskFree, percent(m.Packed[Defragment]-content, GoalPercent) // it is an estimate
 	if m.DiskHolds(content) {
-		free += m.File - content
+		free += m.File - m.Needs.Holes - content
 		freed = 0
 	}
 	// Tombstones shrink with the data, and the pages that a compaction rewrites with the whole content.

@@ -36,5 +36,8 @@ func FreeOf(f *schedulepb.Figures) int64 { return reserve.Measured(f.DiskFree, n
 // NeedsOf returns Member.Needs from the figures of a member.
 func NeedsOf(f *schedulepb.Figures) reserve.Needs {
 	n := f.DiskNeeds
-	return reserve.Needs{Others: n.GetOthers(), Tombstones: n.GetTombstones(), Rewritten: n.GetRewritten()}
+	return reserve.Needs{
+		Others: n.GetOthers(), Tombstones: n.GetTombstones(), Rewritten: n.GetRewritten(),
+		Reusable: n.GetReusable(), MakesHoles: n.GetMakesHoles(), Holes: n.GetHoles(),
+	}
 }

@@ -57,7 +57,7 @@ type Member struct {
 	DiskFull  bool    // whether the disk stops the writes
 	Write     int64   // the cost of a write that needs room
 	Growth    float64 // of the file, in bytes per second
-	// Needs determines the reserve of the disk. Only Others, Tombstones and Rewritten are used.
+	// Needs determines the reserve of the disk. Only the fields that NeedsOf sets are used.
 	Needs reserve.Needs
 }
 

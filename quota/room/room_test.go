@@ -97,6 +97,27 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+// The disk has 10 MiB free, and a copy of more than 16 MiB needs 16 more.
+func TestFreePagesCountForACopy(t *testing.T) {
+	for _, c := range []struct {
+		packed, reusable, copied int64
+		makesHoles, want         bool
+	}{
+		{packed: 30, reusable: 60, copied: 30, makesHoles: true, want: true},
+		{packed: 30, reusable: 60, copied: 30},
+		{packed: 30, reusable: 30, copied: 30, makesHoles: true},
+		{packed: 96, copied: 20, makesHoles: true, want: true}, // after a compaction
+		{packed: 96, copied: 35, makesHoles: true},             // which may leave 70 MiB in use
+	} {
+		m := Member{File: 100 * mib, Needs: reserve.Needs{Reusable: c.reusable * mib, MakesHoles: c.makesHoles}}
+		m.Packed[Defragment] = c.packed * mib
+		m.SetDisk(10*mib, nil)
+		if got := m.DiskHolds(c.copied * mib); got != c.want {
+			t.Errorf("%+v: %t", c, got)
+		}
+	}
+}
+
 func TestEachMemberHasItsOwnQuota(t *testing.T) {
 	large, small := member(95, Sizes{95, 95, 20, 20, 20}), member(95, Sizes{95, 95, 20, 20, 20})
 	large.Quota *= 10

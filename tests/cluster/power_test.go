@@ -141,6 +141,32 @@ func TestPowerCutDuringDefragmentation(t *testing.T) {
 	})
 }
 
+// The copy fits only after the free pages have become holes.
+func TestPowerCutWhileHolesAreMade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
+	virtual.Test(t, func(t *testing.T) {
+		o := startOutages(t, cluster.Members(1), cluster.Upkeep(func(u *config.Upkeep) { u.Settle = 0 }))
+		client := o.m.NewClient()
+		for range 20 {
+			o.write(t.Context(), client)
+			o.c.Put("history", strings.Repeat("v", 200_000))
+		}
+		o.c.Compact(o.m.Server().Revision())
+		o.m.LeaveOnDisk(1 << 20)
+		var err error
+		o.atEachSync("/db$", func(ctx context.Context) { _, err = client.Defragment(ctx, o.m.ClientURL()) })
+		if err != nil && !o.m.Server().Figures().DiskNeeds.GetMakesHoles() {
+			t.Skip("this file system has no holes")
+		}
+		if size := o.m.Status().DbSize; size > 2<<20 {
+			t.Errorf("the file still has %d bytes: %v", size, err)
+		}
+		o.mustHaveHit("^member/snap/db$")
+	})
+}
+
 func TestPowerCutDuringStateTransfer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		o := startOutages(t, cluster.Configure(func(c *config.Config) {

@@ -8,6 +8,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -62,6 +63,9 @@ func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) stri
 		leader := members[i]
 		packed := leader.GetAccount().GetPacked()
 		if packed > 0 && packed+reserve.Last <= f.FullDisk.Free {
+			if !room.Reported(members, false).Members[i].DiskHolds(packed) {
+				return "on the disk of the leader, which has no room for the defragmentation that would shrink its file"
+			}
 			return "shrink the leader's file with " +
 				cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
 		}

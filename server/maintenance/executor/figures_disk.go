@@ -13,7 +13,10 @@ func reportDisks(f *schedulepb.Figures, disks *quota.Disks, forState int64) {
 		f.DiskFree = -1
 	}
 	n := disks.Needs
-	f.DiskNeeds = &schedulepb.DiskNeeds{Others: n.Others, Tombstones: n.Tombstones, Rewritten: n.Rewritten}
+	f.DiskNeeds = &schedulepb.DiskNeeds{
+		Others: n.Others, Tombstones: n.Tombstones, Rewritten: n.Rewritten,
+		Reusable: n.Reusable, MakesHoles: n.MakesHoles, Holes: n.Holes,
+	}
 	f.FullDisk = fullDisk(disks, forState)
 	f.LowDisk = reportDisk(disks.Low())
 }

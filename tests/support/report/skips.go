@@ -16,6 +16,8 @@ var notTests = []string{
 	"records only with -record",
 	"run with -rewrite to take the screenshots",
 	"UPKEEP_HISTORY is not set",
+	// These tests are about a feature that only some file systems have.
+	"this file system has no holes",
 	// A test of this very skip.
 	"cluster: UPKEEP_ETCD is set, but only Upkeep can run inside a test; package upkeeptest can run etcd",
 	// These scripts run only on Upkeep.

@@ -115,6 +115,42 @@ func recoverWithoutRoomForTheState(t *testing.T, automatic bool) {
 	c.WaitApplied()
 }
 
+// History has filled the leader's disk, so its file fits neither on the disk of a member that returns, nor beside a
+// copy. The defragmentation that the status advises takes the space of the free pages.
+func TestCopyFitsIntoTheFreePages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, withoutRecovery(), cluster.Configure(func(c *config.Config) {
+			c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = 6, 2, -1
+		}))
+		leader, absent := c.Leader(), c.Follower()
+		if !leader.Server().Figures().DiskNeeds.GetMakesHoles() {
+			t.Skip("this file system has no holes")
+		}
+		absent.Stop()
+		if err := writeMebibytes(t, leader, 24, 100*time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+		c.Compact(leader.Server().Revision())
+		leader.LeaveOnDisk(2 << 20)
+		absent.LeaveOnDisk(22 << 20)
+		absent.Launch()
+		time.Sleep(time.Minute) // the leader offers its state again and again
+		mentions(t, c, absent.Name+" cannot catch up", "upkeepctl maintenance run defrag --member")
+
+		// A comparison that waited for the member would keep the defragmentation from starting.
+		check := &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK}
+		if _, err := leader.UpkeepClient().Run(t.Context(), check); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second)
+		if runs := leader.Maintenance().Runs; len(runs) != 1 || runs[0].State != schedulepb.Run_FAILED {
+			t.Errorf("the comparison has not failed yet: %v", runs)
+		}
+		c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG, Members: []uint64{leader.Server().ID()}})
+		c.WaitApplied()
+	})
+}
+
 // Free pages end the alarm, even if --wal-dir is on the disk of the database.
 func TestWALDirOnTheSameDisk(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
