@@ -296,11 +296,11 @@ func (m Changer) answer(ctx context.Context, ids []uint64, n int) bool {
 }
 
 // connected returns the voters that have been reachable for connectedLongEnough, including this member. excluded is the ID of a
-// voter that is not counted. Neither are those whose log hangs.
+// voter that is not counted. Neither are those whose log hangs, or whose release is refused.
 func (m Changer) connected(excluded uint64) (ids []uint64) {
 	for _, id := range m.Cluster.ConfState().Voters {
 		since := m.Transport.ActiveSince(id)
-		helps := !since.IsZero() && time.Since(since) >= connectedLongEnough && !m.Transport.LogStalled(id)
+		helps := !since.IsZero() && time.Since(since) >= connectedLongEnough && m.Transport.TakesPart(id)
 		if id != excluded && (id == m.ID || helps) {
 			ids = append(ids, id)
 		}

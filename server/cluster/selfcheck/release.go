@@ -137,8 +137,8 @@ func (c *Checker) dueStanceLocked(voters []uint64) stance {
 	switch quorum := len(voters)/2 + 1; {
 	case outdated >= quorum:
 		return stopping
-	case current < quorum && (outdated > 0 || c.releases.tolerates.Load()):
-		return tolerating
+	case current < quorum && (c.releases.tolerates.Load() || c.describeOutdated() != ""):
+		return tolerating // any outdated peer counts, because it may have become a voter while this member was down
 	}
 	return excluding
 }

@@ -24,7 +24,7 @@ func (m *Executor) membersPolicy() *schedulepb.MembersPolicy {
 }
 
 // RunningVoters returns the number of voters that this member reaches, including itself. Those whose log
-// hangs do not count.
+// hangs, or whose release is refused, do not count.
 func (m *Executor) RunningVoters() int64 {
 	_, running := m.voters()
 	return running
@@ -51,5 +51,5 @@ func (m *Executor) runs(id uint64) bool {
 	if id == m.member.ID {
 		return m.member.LogStall == nil || m.member.LogStall() == nil
 	}
-	return !m.member.Transport.ActiveSince(id).IsZero() && !m.member.Transport.LogStalled(id)
+	return m.member.Transport.TakesPart(id)
 }

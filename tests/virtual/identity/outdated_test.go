@@ -1,9 +1,12 @@
 package identity
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server"
@@ -159,5 +162,49 @@ func TestUpgradeOfTwoMembersKeepsTheQuorum(t *testing.T) {
 			restartWith(thisRelease, m)
 			c.Put(m.Name, "1")
 		}
+	})
+}
+
+// An excluded voter is connected, but acknowledges nothing. So no change of the members may rely on it.
+func TestStragglerDoesNotCountForAChange(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(3))
+		straggler, other, m := c.Member(0), c.Member(1), c.Member(2)
+		stragglerID := straggler.Server().ID()
+		stopAndInstall(outdatedRelease, straggler)
+		straggler.Launch()
+		time.Sleep(time.Minute)
+		_, err := m.Client().MemberRemove(t.Context(), other.Server().ID())
+		if !errors.Is(err, rpctypes.ErrUnhealthy) {
+			t.Fatalf("the removal of %s has returned %v, want %v", other.Name, err, rpctypes.ErrUnhealthy)
+		}
+		_, err = m.Client().MemberAdd(t.Context(), []string{"http://m9:2380"})
+		if !errors.Is(err, rpctypes.ErrUnhealthy) {
+			t.Fatalf("the addition of a voter has returned %v, want %v", err, rpctypes.ErrUnhealthy)
+		}
+		_, err = m.Client().MemberRemove(t.Context(), stragglerID)
+		succeed(t, err)
+		straggler.Kill()
+		c.Forget(straggler)
+		c.Put("removed", "1")
+	})
+}
+
+// A member that was down does not know who has become a voter since then.
+func TestQuorumNeedsAnUnknownOutdatedVoter(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(3))
+		m, lost, removed := c.Member(0), c.Member(1), c.Member(2)
+		promoted := c.AddMember(true)
+		restartWith(outdatedRelease, c.Members()...)
+		stopAndInstall(thisRelease, m)
+		time.Sleep(time.Minute)
+		promoted.Promote()
+		time.Sleep(time.Minute)
+		c.RemoveMember(removed)
+		lost.Kill()
+		restartWith(thisRelease, m)
+		c.Put("together", "1")
+		restartWith(thisRelease, c.Members()...)
 	})
 }
