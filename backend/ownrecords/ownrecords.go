@@ -26,7 +26,7 @@ func IsCorrupt(key, value []byte) bool {
 	case name == schema.UpkeepRestoredFrom:
 		return !json.Valid(value)
 	case name == schema.UpkeepPlainLog:
-		var request struct { // member.PlainLogWish, which is in a higher layer
+		var request struct { // membership.PlainLogWish, which is in a higher layer
 			Time  int64
 			Plain bool
 		}

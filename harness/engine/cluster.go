@@ -124,7 +124,7 @@ type Answer struct {
 	Member int
 }
 
-// Execute is like Do, for callers that act on the answer. It is no method, because cmd/upkeep/virtual exports those.
+// Execute is like Do, for callers that act on the answer.
 func Execute(ctx context.Context, c *Cluster, command verbs.Command) (answer Answer, err error) {
 	if err := verbs.Supported(c, command); err != nil {
 		return Answer{}, err

@@ -13,7 +13,7 @@ func SegmentName(seq, first uint64) string {
 	return fmt.Sprintf("%016x-%016x%s", seq, first, SegmentSuffix)
 }
 
-// ParseSegmentName is the inverse of Format. ok is false for a name that Format does not give.
+// ParseSegmentName is the inverse of SegmentName. ok is false for a name that SegmentName does not give.
 func ParseSegmentName(name string) (seq, first uint64, ok bool) {
 	_, err := fmt.Sscanf(name, "%016x-%016x", &seq, &first)
 	return seq, first, err == nil && SegmentName(seq, first) == name

@@ -1,6 +1,6 @@
 // Package weekly parses the times of the week at which maintenance is allowed:
 //
-//	w, err := window.Parse("Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00")
+//	w, err := weekly.Parse("Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00")
 //	w.Open(time.Date(2026, 11, 20, 2, 30, 0, 0, time.UTC))   // true: Friday, 02:30
 //	w.Next(now)                                              // the next time at which it opens
 //

@@ -83,7 +83,7 @@ func (b *Boot) readOld(file *backend.File, log *wal.Recovered) (*oldDatabase, er
 	return old, nil
 }
 
-// writes is a member.Batch for backend.Edit.
+// writes is a membership.Batch for backend.Edit.
 type writes []backend.Op
 
 func (w *writes) Put(bucket schema.Bucket, key, value []byte) {

@@ -28,7 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
-// limiter implements upkeep.LimitCalls, and counts the stored keys for package limits.
+// limiter implements admin.LimitCalls, and counts the stored keys for package limits.
 type limiter struct {
 	id       uint64
 	clock    func() time.Time

@@ -5,7 +5,7 @@
 // [Cluster.Check] decides whether it is valid, based on replicated state only. Then raft switches its configuration, and
 // [Cluster.Apply] records the change in the buckets `members` and `members_removed`:
 //
-//	change, err := member.ParseChange(cc)            // {"id":…,"peerURLs":["http://b:2380"]}
+//	change, err := membership.ParseChange(cc)        // {"id":…,"peerURLs":["http://b:2380"]}
 //	err = cluster.Check(change)                      // ErrIDExists, ErrPeerURLExists, ErrIDRemoved, …
 //	cluster.Apply(batch, change)
 //
