@@ -21,7 +21,7 @@ func (s *Store) Encoded(ctx context.Context, key, end []byte, opt RangeOptions, 
 	}
 	defer s.pins.unpin(rev)
 	res := &RangeResult{Rev: current}
-	err = s.walk(ctx, res, key, end, rev, opt, func(buf *buffer) error { return s.encode(res, buf, opt, add) })
+	err = s.walk(ctx, res, key, end, rev, opt, 0, func(buf *buffer) error { return s.encode(res, buf, opt, add) })
 	if err != nil {
 		return nil, err
 	}

@@ -86,3 +86,27 @@ func TestMaxBytes(t *testing.T) {
 		t.Errorf("a single key above MaxBytes: %v", err)
 	}
 }
+
+// Once a read has covered a good part of its range, its estimate must be exact, however uneven the values are.
+func TestEstimateOfGrowingValues(t *testing.T) {
+	f := newFixture(t, Config{})
+	for i := range 2000 {
+		f.put(fmt.Sprintf("k%04d", i), fmt.Sprintf("%0*d", i, 0))
+	}
+	key, end := []byte("k"), []byte("l")
+	for name, read := range map[string]func(RangeOptions) (*RangeResult, error){
+		"decoded": func(opt RangeOptions) (*RangeResult, error) { return f.Range(t.Context(), key, end, opt) },
+		"encoded": func(opt RangeOptions) (*RangeResult, error) {
+			return f.Encoded(t.Context(), key, end, opt, func([]byte) {})
+		},
+	} {
+		for _, limit := range []int64{0, 1500} {
+			whole, err := read(RangeOptions{Limit: limit})
+			must(t, err)
+			_, err = read(RangeOptions{Limit: limit, MaxBytes: whole.Bytes / 10})
+			if tooLarge := new(TooLargeError); !errors.As(err, &tooLarge) || tooLarge.Estimate != whole.Bytes {
+				t.Errorf("%s, limit %d: %v; want an estimate of %d bytes", name, limit, err, whole.Bytes)
+			}
+		}
+	}
+}

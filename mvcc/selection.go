@@ -112,8 +112,11 @@ func loadedBytes(f *index.Found, keysOnly bool) int64 {
 	if keysOnly {
 		return pairBytes + int64(len(f.Key))
 	}
-	return pairBytes + int64(f.Bytes-backend.PairBytes(revision.Len, 0))
+	return pairBytes + encodedBytes(f)
 }
+
+// encodedBytes returns the size of an encoded pair, without what the database adds.
+func encodedBytes(f *index.Found) int64 { return int64(f.Bytes - backend.PairBytes(revision.Len, 0)) }
 
 // selectAt reads a sorted or filtered range; see readAt.
 func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt RangeOptions) (*RangeResult, error) {

@@ -213,8 +213,8 @@ func (b *buffer) fetch(view *checkedView) error {
 					b.raw[b.order[next]] = v
 					next++
 				}
-				// Limit the scan, because a large transaction may have many changes in one revision.
-				if steps++; next > last || steps > 2*denseSpacing*last {
+				// Give up if the scan finds little, because large transactions have many changes in one revision.
+				if steps++; next > last || steps > last+2*denseSpacing*next {
 					return errStop
 				}
 				return nil
