@@ -4,12 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/base64"
 	"errors"
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -196,28 +194,6 @@ func writePairs(out *bufio.Writer, kvs []*mvccpb.KeyValue) error {
 		}
 	}
 	return nil
-}
-
-// appendPair appends the same text as the marshaler would, whose reflection takes two thirds of the time of a range.
-func appendPair(text []byte, kv *mvccpb.KeyValue) []byte {
-	text = append(text, '{')
-	data := func(start string, value []byte) {
-		if len(value) > 0 {
-			text = append(base64.StdEncoding.AppendEncode(append(text, start...), value), `",`...)
-		}
-	}
-	number := func(start string, value int64) {
-		if value != 0 {
-			text = append(strconv.AppendInt(append(text, start...), value, 10), `",`...)
-		}
-	}
-	data(`"key":"`, kv.Key)
-	number(`"create_revision":"`, kv.CreateRevision)
-	number(`"mod_revision":"`, kv.ModRevision)
-	number(`"version":"`, kv.Version)
-	data(`"value":"`, kv.Value)
-	number(`"lease":"`, kv.Lease)
-	return append(bytes.TrimSuffix(text, []byte(",")), '}')
 }
 
 // openMarshaler omits the end of a message whose last field is a list, so that more elements can be appended.

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -20,37 +19,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // rangeBody returns a request for all keys, with additional fields.
 func rangeBody(fields string) string {
 	return `{"key":"` + base64.StdEncoding.EncodeToString([]byte("k")) + `","range_end":"bA=="` + fields + `}`
-}
-
-// appendPair must agree with the marshaler for every combination of fields, including any that a pair gains later.
-func TestPairText(t *testing.T) {
-	fields := new(mvccpb.KeyValue).ProtoReflect().Descriptor().Fields()
-	for set := range 1 << fields.Len() {
-		kv := &mvccpb.KeyValue{}
-		for i := range fields.Len() {
-			value := protoreflect.ValueOfInt64(math.MinInt64 + int64(i))
-			if fields.Get(i).Kind() == protoreflect.BytesKind {
-				value = protoreflect.ValueOfBytes([]byte("\xff\xfe\"\\<>")[:i+1])
-			}
-			if set&(1<<i) != 0 {
-				kv.ProtoReflect().Set(fields.Get(i), value)
-			}
-		}
-		want, err := newMarshaler().Marshal(kv)
-		if got := string(appendPair(nil, kv)); err != nil || got != strings.ReplaceAll(string(want), ", ", ",") {
-			t.Errorf("got %s, want %s, %v", got, want, err)
-		}
-	}
 }
 
 // A response must have the same text, whether it is sent in pieces or as a single message.
