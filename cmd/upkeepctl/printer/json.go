@@ -48,14 +48,7 @@ func (p *jsonPrinter) Print(response any) error {
 	return p.line(response)
 }
 
-func (p *jsonPrinter) line(v any) error {
-	line, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(p.out, string(line))
-	return err
-}
+func (p *jsonPrinter) line(v any) error { return json.NewEncoder(p.out).Encode(v) }
 
 // members prints a membership response. With --hex, IDs are hexadecimal strings.
 func (p *jsonPrinter) members(plain any, header *pb.ResponseHeader, member *pb.Member, members []*pb.Member) error {
