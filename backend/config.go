@@ -82,12 +82,14 @@ type CommitInfo struct {
 	Sizes                   Sizes
 }
 
+const defaultInterval = 100 * time.Millisecond
+
 func (c *Config) setDefaults() {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
 	if c.BatchInterval <= 0 {
-		c.BatchInterval = 100 * time.Millisecond
+		c.BatchInterval = defaultInterval
 	}
 	if c.BatchLimit <= 0 {
 		c.BatchLimit = 10000

@@ -86,6 +86,9 @@ func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, maxWait time.Durat
 	return true
 }
 
+// CommitSoon lets the pending changes wait for the default interval at most, even if Config.BatchInterval is longer.
+func (b *Backend) CommitSoon() { b.pipeline.dueBy(time.Now().Add(defaultInterval)) }
+
 // CommitNear begins a commit if the pages for the pending changes may take the file to the given size. QuotaBytes
 // counts only their keys and values until then. CommitNear does not wait for the commit.
 func (b *Backend) CommitNear(fileBytes int64) {

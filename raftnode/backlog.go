@@ -19,7 +19,9 @@ type backlog struct {
 	window   int
 	applied  int       // bytes that were applied since window was last adapted
 	measured time.Time // when window was last adapted
-	closed   bool      // no window is open until the WAL has room; see loop.holdsWrites
+
+	closed      bool // no window is open until the WAL has room; see loop.holdsWrites
+	closedTicks int  // the number of ticks since a window was last open
 
 	// bytes is the size of the entries that this member has appended as leader and not applied yet. It is 0 when a member becomes leader.
 	bytes int
@@ -68,12 +70,21 @@ func (b *backlog) noteApplied(ents []*raftpb.Entry) {
 // roleChanged resets the counters of a leader.
 func (b *backlog) roleChanged() { b.bytes, b.own, b.appends, b.proposed = 0, 0, nil, 0 }
 
+func (b *backlog) setClosed(closed bool) {
+	if b.closed = closed; !closed {
+		b.closedTicks = 0
+	}
+}
+
 // takesForwarded reports whether a leader has room for forwarded commands.
 func (b *backlog) takesForwarded() bool { return !b.closed && b.bytes-b.own < b.window }
 
 // tick adapts the window to the rate since the last measurement. A low rate may be just a short pause, so the window shrinks
 // by at most half at a time.
 func (b *backlog) tick(now time.Time) {
+	if b.closed {
+		b.closedTicks++
+	}
 	if now.Sub(b.measured) < windowTime {
 		return
 	}

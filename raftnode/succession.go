@@ -28,7 +28,8 @@ const (
 // The first case is a slow leader, if another voter applies entries much earlier. A leader with a slow disk or state machine delays all writes
 // of the cluster (see backlog). If the other members are just as slow, leadership usually stays: an entry is applied only after a majority
 // has stored it, so no voter is ahead by more than one sync. If every sync takes most of a second or longer, that can be enough for a
-// transfer, which gains nothing and costs little.
+// transfer, which gains nothing and costs little. A leader is also slow while the bound of its WAL holds all writes
+// (see unrecorded.go). No voter can get ahead of it then.
 //
 // The second case is the removal of the leader from the cluster. Without a transfer, the other members would notice only after an election
 // timeout that they have no leader.
@@ -192,11 +193,19 @@ func (s *succession) tick(now time.Time) {
 	own := s.applied.Load()
 	successor, applied := s.furthest()
 	slow := s.lag.slowFor(own, applied, now)
-	if slow < slowTimeouts*s.cfg.electionTimeout() || now.Before(s.earliest) || applied <= own {
+	switch {
+	case successor == raft.None || now.Before(s.earliest):
+		return
+	case s.raft.backlog.closedTicks >= slowTimeouts*s.cfg.ElectionTicks:
+		s.cfg.Logger.Warn("transferring leadership, because writes wait for the database of this member to commit",
+			zap.String("to", identity.Hex(successor)))
+	case slow >= slowTimeouts*s.cfg.electionTimeout() && applied > own:
+		s.cfg.Logger.Warn("transferring leadership: this member applies entries much later than another one, "+
+			"because its disk or processor is slow",
+			zap.Uint64("to", successor), zap.Duration("slow-for", slow), zap.Uint64("entries-behind", applied-own))
+	default:
 		return
 	}
-	s.cfg.Logger.Warn("transferring leadership: this member applies entries much later than another one, because its disk or processor is slow",
-		zap.Uint64("to", successor), zap.Duration("slow-for", slow), zap.Uint64("entries-behind", applied-own))
 	s.raft.raw.TransferLeader(successor)
 	// If the successor does not take over, wait before the next attempt.
 	s.earliest = now.Add(stayTimeouts * s.cfg.electionTimeout())

@@ -54,6 +54,32 @@ func TestBoundOfTheLeader(t *testing.T) {
 	}
 }
 
+// A leader whose database never commits applies all entries that there are, so it does not lag. The others must still
+// get to continue without it.
+func TestLeaderAtItsBoundHandsOver(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var stuck atomic.Uint64
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.UnrecordedBytes = func() int64 {
+				if cfg.ID == stuck.Load() {
+					return boundMiB << 20
+				}
+				return 1 << 30
+			}
+		})
+		leader, follower := c.leader(), c.follower()
+		stuck.Store(leader.id)
+		start := time.Now()
+		for written := 0; written < 2*boundMiB; {
+			if err := putMebibyte(t.Context(), follower.node); err == nil {
+				written++
+			} else if time.Since(start) > 2*stayTimeouts*leader.node.cfg.electionTimeout() {
+				t.Fatalf("after %d writes and %v: %v", written, time.Since(start), err)
+			}
+		}
+	})
+}
+
 // The followers need a snapshot record to accept entries, so they try again soon after a failure.
 func TestShortFailureOfSnapshotFilesOnSmallDisks(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -38,9 +39,7 @@ func (g *Guard) WatchDisk(ctx context.Context, spares func(context.Context) bool
 	defer ticker.Stop()
 	for {
 		full := g.Disk.Measure().Full()
-		asking, cancel := context.WithTimeout(ctx, sparesTimeout)
-		spared := full != nil && spares(asking)
-		cancel()
+		spared := full != nil && g.ask(ctx, spares, full)
 		if was := g.spared.Swap(spared); spared && !was {
 			g.logger.Warn("the disk is nearly full; the other members continue without this one", full.Fields()...)
 		}
@@ -59,6 +58,26 @@ func (g *Guard) WatchDisk(ctx context.Context, spares func(context.Context) bool
 			return
 		case <-g.full:
 		case <-ticker.C:
+		}
+	}
+}
+
+// ask calls spares. The writes through other members go on meanwhile, and may be fast enough to fill the disk within
+// sparesTimeout. So ask stops waiting for answers once they have taken one member's part of the reserve.
+func (g *Guard) ask(ctx context.Context, spares func(context.Context) bool, full *quota.Disk) bool {
+	ctx, cancel := context.WithTimeout(ctx, sparesTimeout)
+	defer cancel()
+	answer := make(chan bool, 1)
+	go func() { answer <- spares(ctx) }()
+	for {
+		select {
+		case spared := <-answer:
+			return spared
+		case <-g.full:
+			now := g.Disk.Last().Full()
+			if now != nil && full.Spare-now.Spare >= reserve.Growth && !g.spared.Load() {
+				cancel()
+			}
 		}
 	}
 }
