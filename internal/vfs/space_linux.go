@@ -48,8 +48,9 @@ func availableBytes(st *unix.Statfs_t, root bool) int64 {
 		return reserve.Unknown
 	}
 	blocks := st.Bavail
-	// ext4 keeps some of its free blocks for root, and up to ext4Own for itself.
-	const ext4Own = 4096
+	// ext4 keeps some of its free blocks for root, and 4096 clusters for itself, but at most 2 % of the disk. With the
+	// feature bigalloc, a cluster has many blocks, and statfs does not say how many.
+	ext4Own := max(4096, st.Blocks/50)
 	if root && st.Type == unix.EXT4_SUPER_MAGIC && st.Bfree > blocks+ext4Own {
 		blocks = st.Bfree - ext4Own
 	}
