@@ -42,11 +42,11 @@ type methodMetrics struct {
 
 func (g *grpcMetrics) register(r registrar, extensive bool) {
 	labels := []string{"grpc_method", "grpc_service", "grpc_type"}
-	g.started = newCounterTable("grpc_server_started_total", "Calls that began.", labels...)
-	g.handled = newCounterTable("grpc_server_handled_total", "Calls that ended, by code.",
+	g.started = r.counterTable("grpc_server_started_total", "Calls that began.", labels...)
+	g.handled = r.counterTable("grpc_server_handled_total", "Calls that ended, by code.",
 		slices.Concat([]string{"grpc_code"}, labels)...)
-	g.msgReceived = newCounterTable("grpc_server_msg_received_total", "Messages received.", labels...)
-	g.msgSent = newCounterTable("grpc_server_msg_sent_total", "Messages sent.", labels...)
+	g.msgReceived = r.counterTable("grpc_server_msg_received_total", "Messages received.", labels...)
+	g.msgSent = r.counterTable("grpc_server_msg_sent_total", "Messages sent.", labels...)
 	if extensive {
 		g.seconds = r.histograms("grpc_server_handling_seconds", "How long calls take.", prometheus.DefBuckets, "grpc_type", "grpc_service", "grpc_method")
 	}

@@ -204,7 +204,7 @@ func shape(f *dto.MetricFamily) string {
 // TestShapesAreEtcds compares types, labels and buckets with those of a running etcd.
 func TestShapesAreEtcds(t *testing.T) {
 	theirs := scrapeEtcd(t)
-	families, err := used().registry.Gather()
+	families, err := used().gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// counterTable is a family with so many counters that it bypasses the registry. At each scrape, the registry would
+// counterTable is a family with so many counters that their values bypass the registry. At each scrape, it would
 // validate and sort all their labels again, which takes longer than sending them. A table stays sorted instead.
 type counterTable struct {
 	name, help string
@@ -23,10 +23,20 @@ type counterRow struct {
 	counter prometheus.Counter
 }
 
-func newCounterTable(name, help string, labels ...string) *counterTable {
+func (r registrar) counterTable(name, help string, labels ...string) *counterTable {
 	counters := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-	return &counterTable{name: name, help: help, counters: counters}
+	t := &counterTable{name: name, help: help, counters: counters}
+	r.registry.MustRegister(t)
+	return t
 }
+
+// Describe lets the registry know the name and the labels of the table, like those of any other family.
+func (t *counterTable) Describe(descriptions chan<- *prometheus.Desc) {
+	t.counters.Describe(descriptions)
+}
+
+// Collect gives the registry no values; see appendTo.
+func (t *counterTable) Collect(chan<- prometheus.Metric) {}
 
 // with returns the counter with these values of the labels, and creates it if necessary.
 func (t *counterTable) with(labels ...string) prometheus.Counter {
