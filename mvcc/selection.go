@@ -122,7 +122,8 @@ func encodedBytes(f *index.Found) int64 { return int64(f.Bytes - backend.PairByt
 func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
 	buf := s.buffer()
 	defer s.release(buf)
-	sel := selection{store: s, opt: opt, limit: cmp.Or(opt.Limit, math.MaxInt64), best: ranking{order: opt.Order}}
+	limit := cmp.Or(opt.Limit, math.MaxInt64)
+	sel := selection{store: s, opt: opt, limit: limit, room: limit, best: ranking{order: opt.Order}}
 	if err := sel.search(ctx, index.NewSpan(key, end), rev, buf); err != nil {
 		return nil, err
 	}
@@ -131,7 +132,7 @@ func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt Ra
 		return nil, &TooLargeError{Estimate: need}
 	}
 	best := sel.best.sorted()
-	res := &RangeResult{KVs: make([]*mvccpb.KeyValue, 0, len(best)), Count: sel.keys, More: sel.passed > sel.limit}
+	res := &RangeResult{KVs: make([]*mvccpb.KeyValue, 0, len(best)), Count: sel.keys, More: sel.passed > limit}
 	for chunk := range slices.Chunk(best, chunkKeys) {
 		err := ctx.Err()
 		if err != nil {
@@ -150,13 +151,14 @@ func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt Ra
 	return res, nil
 }
 
-// selection is the state of the first pass. If the candidates exceed opt.MaxBytes, it only counts the remaining ones.
-// An estimate from the start of the range would be too high if most of the rest fails the filter.
+// selection is the state of the first pass. If the candidates exceed opt.MaxBytes, it goes on only for an estimate.
+// One from the start of the range would be too high if most of the rest fails the filter.
 type selection struct {
 	store *Store
 	opt   RangeOptions
 	limit int64
-	best  ranking // at most limit candidates; a heap once there are that many
+	room  int64   // limit, or the size of the sample after an overflow
+	best  ranking // at most room candidates; a heap once there are that many
 
 	keys                int64 // all keys in the range
 	bytes, peakBytes    int64 // memory of best: now, and at most
@@ -194,8 +196,12 @@ func (sel *selection) search(ctx context.Context, span index.Span, rev int64, bu
 	}
 }
 
-// overflowed reports whether the selection has stopped keeping candidates.
+// overflowed reports whether the candidates have exceeded opt.MaxBytes.
 func (sel *selection) overflowed() bool { return sel.opt.exceeds(sel.peakBytes) }
+
+// samples reports whether the selection keeps the best candidates that fit after an overflow. Their size may be far
+// from the average of the range. Without a limit no sample is needed, and one by value would take reading all values.
+func (sel *selection) samples() bool { return sel.opt.Limit > 0 && sel.opt.Order.By != ByValue }
 
 // needsStored reports whether the index lacks a field that the order or the filter needs.
 func (sel *selection) needsStored(f *index.Found) bool {
@@ -252,8 +258,8 @@ func (sel *selection) offer(c *candidate) {
 	sel.passed++
 	sel.passedBytes += loadedBytes(&c.Found, sel.opt.KeysOnly && sel.opt.Order.By != ByValue)
 	best := &sel.best
-	full := int64(best.Len()) == sel.limit
-	if sel.overflowed() || (full && best.order.compare(c, &best.list[0]) > 0) {
+	full := int64(best.Len()) == sel.room
+	if (sel.overflowed() && !sel.samples()) || (full && best.order.compare(c, &best.list[0]) > 0) {
 		return
 	}
 	c.Key, c.value = strings.Clone(c.Key), bytes.Clone(c.value)
@@ -264,28 +270,52 @@ func (sel *selection) offer(c *candidate) {
 		heap.Fix(best, 0)
 	} else {
 		best.list = append(best.list, *c)
-		if int64(best.Len()) == sel.limit {
+		if int64(best.Len()) == sel.room {
 			heap.Init(best)
 		}
 	}
 	sel.peakBytes = max(sel.peakBytes, sel.bytes)
+	if sel.opt.exceeds(sel.bytes) && sel.samples() {
+		sel.shrink()
+	}
+}
+
+// shrink drops the worst candidates until the others fit in opt.MaxBytes. It keeps at least one.
+func (sel *selection) shrink() {
+	best := &sel.best
+	if int64(best.Len()) < sel.room {
+		heap.Init(best)
+	}
+	for last := best.Len() - 1; last > 0 && sel.opt.exceeds(sel.bytes); last-- {
+		sel.bytes -= best.list[0].memory()
+		best.Swap(0, last)
+		best.list = slices.Delete(best.list, last, last+1)
+		heap.Fix(best, 0)
+	}
+	sel.room = int64(best.Len())
 }
 
 // need returns the memory for the larger of the two passes. After an overflow, this is an estimate above opt.MaxBytes.
 func (sel *selection) need() int64 {
-	if sel.overflowed() {
-		average := float64(sel.passedBytes) / float64(sel.passed)
-		doubled := min(2*sel.peakBytes, sel.passedBytes) // for few attempts, even if the best are far above the average
-		return max(int64(average*float64(min(sel.passed, sel.limit))), doubled, sel.peakBytes)
-	}
 	loaded := int64(0)
 	for i := range sel.best.list {
 		loaded += loadedBytes(&sel.best.list[i].Found, sel.opt.KeysOnly)
 	}
-	return max(loaded, sel.peakBytes)
+	if !sel.overflowed() {
+		return max(loaded, sel.peakBytes)
+	}
+	if sel.passed <= sel.limit {
+		return max(sel.passedBytes, sel.peakBytes)
+	}
+	average := float64(sel.passedBytes) / float64(sel.passed)
+	if sel.samples() {
+		average = float64(loaded) / float64(sel.best.Len())
+	}
+	estimate := max(int64(average*float64(sel.limit)), 2*sel.peakBytes) // for few attempts, even if the average is low
+	return max(min(estimate, sel.passedBytes), sel.peakBytes)
 }
 
-// ranking is a heap of candidates with the worst one on top. Its size never changes, so Push and Pop are not needed.
+// ranking is a heap of candidates with the worst one on top. Push and Pop would allocate, and are not used.
 type ranking struct {
 	heap.Interface
 	order Order

@@ -172,6 +172,30 @@ func TestSelectionMemory(t *testing.T) {
 	}
 }
 
+// If even the candidates exceed MaxBytes, the estimate must still follow the result, and not the rest of the range.
+// Otherwise a small result would be refused, and a transaction would reserve too little for a large one.
+func TestEstimateOfUnevenSelection(t *testing.T) {
+	f := newFixture(t, Config{})
+	const large, small, limit, maxBytes = 300, 3000, 300, 10_000
+	for i := range large {
+		f.put(fmt.Sprintf("k%04d", i), strings.Repeat("v", 10_000))
+	}
+	for i := range small {
+		f.put(fmt.Sprintf("k%04d", large+i), "v")
+	}
+	for _, order := range []Order{{By: ByModRevision}, {By: ByModRevision, Descend: true}, {Descend: true}} {
+		opt := RangeOptions{Order: order, Limit: limit}
+		whole, err := f.Range(t.Context(), []byte("k"), []byte("l"), opt)
+		must(t, err)
+		opt.MaxBytes = maxBytes
+		_, err = f.Range(t.Context(), []byte("k"), []byte("l"), opt)
+		tooLarge := new(TooLargeError)
+		if !errors.As(err, &tooLarge) || math.Abs(float64(tooLarge.Estimate)/float64(whole.Bytes)-1) > 0.1 {
+			t.Errorf("%+v: %v; want an estimate of about %d bytes", order, err, whole.Bytes)
+		}
+	}
+}
+
 // A selection that the index can decide must read only its result.
 func TestSelectionReadsOnlyItsResult(t *testing.T) {
 	c := filled(t)
