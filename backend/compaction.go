@@ -13,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
@@ -22,9 +23,6 @@ import (
 const (
 	// A chunk may rewrite leastChunkBytes of pages, or a 400th of the file if that is more.
 	leastChunkBytes, chunksInFile = 2 << 20, 400
-	// A chunk takes at most a quarter of the free space, both below the quota and on the disk. bbolt reuses a page only
-	// in the second commit after the one that has freed it, so two chunks need space at a time, and writes need some.
-	chunksInFreeSpace = 4
 )
 
 // errChunkFailed ends a chunk whose commit has failed, if a later commit may succeed.
@@ -98,12 +96,12 @@ func (b *Backend) chunkBytes() int64 {
 	file := b.sizes.file.Load()
 	most := max(leastChunkBytes, file/chunksInFile)
 	if quota := b.cfg.Quota(); file < quota { // beyond the quota, small chunks would only delay the recovery
-		most = min(most, (quota-file+b.sizes.reusable())/chunksInFreeSpace)
+		most = min(most, reserve.Chunk(quota-file+b.sizes.reusable()))
 	}
 	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
-		onDisk := free / chunksInFreeSpace
+		onDisk := reserve.Chunk(free)
 		if onDisk < most && vfs.OverwritingOf(b.cfg.Path) == vfs.InPlace {
-			onDisk += b.ReusableOnDisk() / chunksInFreeSpace
+			onDisk += reserve.Chunk(b.ReusableOnDisk())
 		}
 		most = min(most, onDisk)
 	}
