@@ -16,14 +16,14 @@
 // # Two brakes
 //
 // Admission refuses writes once the free space is below the reserve (server/maintenance/nospace). It sees a write only
-// after it was applied. So the bound of the WAL limits the writes between two measurements to a quarter of the *spare*
-// space, which is the free space beyond the reserve (raftnode/unrecorded.go). The steps get smaller as the disk fills,
-// and the last ones fit into the reserve.
+// after it was applied. So the bound of the WAL limits the writes between two measurements (raftnode/unrecorded.go).
+// All members together get a quarter of the *spare* space, which is the free space beyond the reserve. The steps get
+// smaller as the disk fills, and the last ones fit into the reserve.
 //
 // # An example
 //
-// One of three members has 200 MiB free, and keys whose tombstones would take 24 MiB. Its reserve is 72 MiB, and
-// 128 MiB are spare. A new segment of its WAL gets 8 MiB, and at most 32 MiB of entries wait for their commit.
+// One of three members has 264 MiB free, and keys whose tombstones would take 24 MiB. Its reserve is 72 MiB, and
+// 192 MiB are spare. A new segment of its WAL gets 4 MiB, and at most 16 MiB of entries wait for their commit.
 //
 // # Copies
 //

@@ -57,12 +57,13 @@ func TestSharesAddUp(t *testing.T) {
 			return
 		}
 		// A segment never has more than 64 MiB, and on a large disk the batches end before the bound of the WAL.
+		members := 1 + n.Others // on one disk
 		segment := min(s.Segment, 64*mib)
 		unrecorded := min(s.Unrecorded, UnrecordedSegments*segment)
-		taken := unrecorded + 2*segment + unrecorded*3/2 + s.Checkpoint
+		taken := members*(unrecorded+2*segment+unrecorded*3/2) + s.Checkpoint
 		// The smallest segments are paid from the reserve, which has the last writes in flight and their log.
-		if s.Spare < Growth {
-			taken -= inFlight + log
+		if s.Spare < members*Growth {
+			taken -= members * (inFlight + log)
 		}
 		if taken > s.Spare {
 			t.Fatalf("%+v: the shares take %d bytes: %+v", n, taken, s)
