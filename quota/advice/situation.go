@@ -63,7 +63,8 @@ func LimitsOf(plainLog bool, members ...*schedulepb.Figures) Limits {
 		l.OnlyFlags = l.OnlyFlags || room.IgnoresPolicy(f)
 		l.MinRetention = max(l.MinRetention, time.Duration(f.Settings.GetMinRetention()))
 		mapped = min(mapped, f.Settings.GetMostQuota())
-		l.MostQuota = min(l.MostQuota, (f.File+room.FreeOf(f))/2) // the other half is for a defragmentation
+		disk := f.File - f.DiskNeeds.GetHoles() + room.FreeOf(f)
+		l.MostQuota = min(l.MostQuota, disk/2) // the other half is for a defragmentation
 	}
 	if !l.OnlyFlags { // a restart makes a new memory map
 		l.MostQuota = min(l.MostQuota, mapped)

@@ -69,7 +69,10 @@ func (m *memberFigures) warning() *forecast.Warning {
 // file grows.
 func (m *Executor) situation(a mvcc.Account, own room.Member) advice.Situation {
 	of := m.member
-	figures := &schedulepb.Figures{File: own.File, DiskFree: own.DiskFree, Settings: of.Settings.Report()}
+	figures := &schedulepb.Figures{
+		File: own.File, DiskFree: own.DiskFree, DiskNeeds: &schedulepb.DiskNeeds{Holes: own.Needs.Holes},
+		Settings: of.Settings.Report(),
+	}
 	return advice.Situation{
 		Name: of.Config.Name, Member: own, Account: m.report(a),
 		Revision: of.State.Store.Revision(), Compacted: of.State.Store.CompactRevision(),
