@@ -44,7 +44,13 @@ func (b *Backend) fitsWithHoles(err error) bool {
 
 // makeHoles returns the space of the free pages to the disk.
 func (b *Backend) makeHoles(ctx context.Context) error {
+	// A damaged branch must not cost the pages below it, too. It may name too few of them, or a wrong one.
 	if err := b.checkFreePages(ctx); err != nil {
+		return err
+	}
+	check := b.trust().Scrub() // acquits nothing, because a start defragments before it has the checksums
+	defer check.Close()
+	if err := b.scrub(ctx, check, b.trust(), false); err != nil {
 		return err
 	}
 	size := b.Sizes().File
@@ -74,8 +80,8 @@ func (b *Backend) makeHoles(ctx context.Context) error {
 	return nil
 }
 
-// checkFreePages returns an error unless the trees leave as many pages unused as bbolt has in its free list. Otherwise,
-// a damaged branch would cost the pages below it, too. Commits continue during the check.
+// checkFreePages returns an error unless the trees leave as many pages unused as bbolt has in its free list. Commits
+// continue during the check.
 func (b *Backend) checkFreePages(ctx context.Context) error {
 	var shared *sharedTx
 	var free, unused int64
@@ -120,9 +126,11 @@ func (b *Backend) whenUnusedPagesAreFree(ctx context.Context, fn func(newest *sh
 
 // releasePages makes bbolt move all pages of older states to its free list. It runs on the committer goroutine.
 func (b *Backend) releasePages() error {
-	if b.Err() == nil {
-		b.pipeline.commit(&job{}) // both meta pages then describe the same trees
+	if err := b.pipeline.ended(); err != nil {
+		return err
 	}
+	b.lastFailure = failedCommit{} // an empty commit needs no space, and the failed one may be waiting for the holes
+	b.pipeline.commit(&job{})      // both meta pages then describe the same trees
 	if err := b.Err(); err != nil {
 		return err
 	}

@@ -2,12 +2,16 @@ package backend
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"math/rand/v2"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -189,4 +193,85 @@ func TestNoHolesBelowADamagedBranch(t *testing.T) {
 	if dumpNow(t, b) != want {
 		t.Error("values are lost")
 	}
+}
+
+// Free pages still look like leaves. If a damaged branch names one of them, the number of unused pages stays the same.
+func TestNoHolesIfABranchNamesAFreePage(t *testing.T) {
+	b := open(t, Config{})
+	defer closeAndCheck(t, b)
+	if !b.Sizes().MakesHoles {
+		t.Skip("this file system has no holes")
+	}
+	var deletions []Op
+	for i := 2; i < 1000; i++ {
+		put(b, i, strings.Repeat("v", 100))
+		deletions = append(deletions, Op{Bucket: schema.Key, Key: revKey(i), Delete: true})
+	}
+	flush(t, b)
+	background(t, b, deletions[:500])
+	want, err := os.ReadFile(b.Path())
+	must(t, err)
+
+	const flagsAt, leafFlag, secondChildAt = 8, 2, 40 // in a page
+	shared, pageSize := b.state.Load().shared, int64(os.Getpagesize())
+	var freeLeaf int64
+	must(t, shared.eachUnused(0, shared.tx.Size(), func(offset, length int64) error {
+		for at := offset; at < offset+length; at += pageSize {
+			if want[at+flagsAt] == leafFlag {
+				freeLeaf = at / pageSize
+			}
+		}
+		return nil
+	}))
+	at := int64(shared.buckets[schema.Key].Root())*pageSize + secondChildAt
+	child := want[at:][:8]
+	_, err = b.current.file.WriteAt(binary.LittleEndian.AppendUint64(nil, uint64(freeLeaf)), at)
+	must(t, err)
+	if err := b.makeHoles(t.Context()); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("makeHoles: %v", err)
+	}
+	got, err := os.ReadFile(b.Path())
+	must(t, err)
+	hidden := int64(binary.LittleEndian.Uint64(child)) * pageSize
+	if string(got[hidden:][:pageSize]) != string(want[hidden:][:pageSize]) {
+		t.Error("the hidden leaf is lost")
+	}
+	_, err = b.current.file.WriteAt(child, at)
+	must(t, err)
+}
+
+// A large value fits neither into the scattered free pages nor on the disk. Holes are the cure for its commit.
+func TestHolesWhileACommitLacksSpace(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const large = historyRevisions + 1
+		hasRoom := false
+		b, deletions := withHistory(t, Config{
+			step: func(name, _ string) {
+				if name == "hole" {
+					hasRoom = true
+				}
+			},
+			commit: func(tx *bolt.Tx) error {
+				if !hasRoom && tx.Bucket(schema.Key.Bytes()).Get(revKey(large)) != nil {
+					time.Sleep(time.Second) // so the next attempt has to wait
+					return syscall.ENOSPC
+				}
+				return tx.Commit()
+			},
+		}, 1<<20)
+		defer closeAndCheck(t, b)
+		deleteAll(t, b, deletions)
+		put(b, large, strings.Repeat("v", 1<<20))
+		want := dumpNow(t, b)
+		time.Sleep(2 * time.Second)
+		if !errors.Is(b.Err(), syscall.ENOSPC) {
+			t.Fatalf("the commit: %v", b.Err())
+		}
+		_, err := b.Defrag(t.Context(), DefragOptions{})
+		must(t, err)
+		flush(t, b)
+		if dumpNow(t, b) != want {
+			t.Error("the values have changed")
+		}
+	})
 }

@@ -100,26 +100,10 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 	}
 	defer done()
 	started, state := time.Now(), b.trust()
-	job := b.cfg.Pace.Start(trust.ChunkSizes)
-	defer job.Close()
 	check := state.Scrub()
 	defer check.Close()
-	for {
-		if pauseForDefrag {
-			if err := b.defrag.awaitEnd(ctx); err != nil {
-				return err
-			}
-		}
-		done, err := b.verifyChunk(check, state, job.Size())
-		if err != nil {
-			return fmt.Errorf("check %s: %w", b.cfg.Path, err)
-		}
-		if done {
-			break
-		}
-		if err := job.Rest(ctx); err != nil {
-			return err
-		}
+	if err := b.scrub(ctx, check, state, pauseForDefrag); err != nil {
+		return err
 	}
 	if state.Acquit(check) {
 		if err := b.RecordDamage(ctx); err != nil {
@@ -128,6 +112,29 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 	}
 	b.cfg.Logger.Info("checked the pages of the database", zap.Duration("took", time.Since(started)))
 	return nil
+}
+
+// scrub takes a check of the file with the given state to its end.
+func (b *Backend) scrub(ctx context.Context, check *trust.Scrubber, of *trust.State, pauseForDefrag bool) error {
+	job := b.cfg.Pace.Start(trust.ChunkSizes)
+	defer job.Close()
+	for {
+		if pauseForDefrag {
+			if err := b.defrag.awaitEnd(ctx); err != nil {
+				return err
+			}
+		}
+		done, err := b.verifyChunk(check, of, job.Size())
+		if err != nil {
+			return fmt.Errorf("check %s: %w", b.cfg.Path, err)
+		}
+		if done {
+			return nil
+		}
+		if err := job.Rest(ctx); err != nil {
+			return err
+		}
+	}
 }
 
 func (b *Backend) verifyChunk(check *trust.Scrubber, of *trust.State, budget int) (done bool, err error) {
