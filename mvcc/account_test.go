@@ -115,7 +115,9 @@ func TestAccountIsExact(t *testing.T) {
 
 // The space that is reserved for tombstones is enough for keys of any length, and not much more than that.
 func TestTombstonesFit(t *testing.T) {
-	for _, lengths := range [][]int{{8}, {80}, {600}, {900}, {1250}, {2010}, {4100}, {20_000}, {8, 3700}, {8, 8, 1900}} {
+	for _, lengths := range [][]int{
+		{8}, {80}, {600}, {900}, {1250}, {2010}, {4100}, {20_000}, {8, 3700}, {8, 8, 1900},
+	} {
 		f := newFixture(t, Config{})
 		f.write(func(w *WriteTxn) {
 			for i := 0; f.TombstoneBytes() < 1<<20; i++ {

@@ -102,7 +102,8 @@ func TestSmallestDiskHoldsAQuarter(t *testing.T) {
 }
 
 func TestUnknownSpaceLimitsNothing(t *testing.T) {
-	for _, free := range []int64{Measured(5, errors.New("no figures")), Measured(-1, nil), Measured(math.MaxInt64, nil)} {
+	failed := Measured(5, errors.New("no figures"))
+	for _, free := range []int64{failed, Measured(-1, nil), Measured(math.MaxInt64, nil)} {
 		s := Divide(free, Needs{Others: 4, Tombstones: 1 << 40})
 		if free != Unknown || s.Low || min(s.Spare, s.Segment, s.Unrecorded, s.Checkpoint) < 1<<50 {
 			t.Errorf("%+v", s)

@@ -65,7 +65,8 @@ func TestProblems(t *testing.T) {
 		},
 		{
 			name: "a disk is nearly full, and the free space of another is unknown", leader: 1, members: []*schedulepb.Figures{
-				m0, figures(2, "m1", func(f *schedulepb.Figures) { f.LowDisk = &schedulepb.FullDisk{Free: 50 << 20} }), figures(3, "m2", func(f *schedulepb.Figures) { f.DiskFree = -1 }),
+				m0, figures(2, "m1", func(f *schedulepb.Figures) { f.LowDisk = &schedulepb.FullDisk{Free: 50 << 20} }),
+				figures(3, "m2", func(f *schedulepb.Figures) { f.DiskFree = -1 }),
 			},
 			want: []string{"the disk of m1 is nearly full, with 50 MiB left"},
 		},

@@ -18,8 +18,8 @@ import (
 const (
 	// diskPollInterval is the interval at which the disks are measured, because other programs may fill them.
 	diskPollInterval = time.Second
-	// sparesTimeout limits the question whether the others can continue without this member. Their writes continue until
-	// the alarm, so one that hangs must not delay it.
+	// sparesTimeout limits the question whether the others can continue without this member. Their writes continue
+	// until the alarm, so one that hangs must not delay it.
 	sparesTimeout = time.Second
 	// markFile is an empty file next to the database. It exists while the member's alarm is for its disk, so that the
 	// alarm ends even if the member is restarted with a larger disk. etcd's alarms have no field for their cause.

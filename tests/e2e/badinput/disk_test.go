@@ -263,8 +263,8 @@ func fillWithKeys(t *testing.T, client *clientv3.Client, value string, most int)
 	return n
 }
 
-// TestSmallDisk checks that a member on the smallest disk refuses writes before the disk is full, and accepts them after
-// keys were deleted.
+// TestSmallDisk checks that a member on the smallest disk refuses writes before the disk is full, and accepts them
+// after keys were deleted.
 func TestSmallDisk(t *testing.T) {
 	t.Parallel()
 	disk := newDisk(t, 256)

@@ -80,8 +80,8 @@ func TestNearlyFullDisk(t *testing.T) {
 	})
 }
 
-// While a member restarts, the others may need a member whose disk is nearly full. The alarm for it ends with the shortage,
-// even if the same thing has happened before.
+// While a member restarts, the others may need a member whose disk is nearly full. The alarm for it ends with the
+// shortage, even if the same thing has happened before.
 func TestNearlyFullDiskDuringRestarts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
