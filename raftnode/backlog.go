@@ -22,6 +22,8 @@ type backlog struct {
 
 	closed      bool // no window is open until the WAL has room; see loop.holdsWrites
 	closedTicks int  // the number of ticks since a window was last open
+	// mostOnDisk limits the window on a nearly full disk; see trimmer.mostInFlight.
+	mostOnDisk int
 
 	// bytes is the size of the entries that this member has appended as leader and not applied yet. It is 0 when a member becomes leader.
 	bytes int
@@ -76,8 +78,11 @@ func (b *backlog) setClosed(closed bool) {
 	}
 }
 
+// size returns the size of each window.
+func (b *backlog) size() int { return min(b.window, b.mostOnDisk) }
+
 // takesForwarded reports whether a leader has room for forwarded commands.
-func (b *backlog) takesForwarded() bool { return !b.closed && b.bytes-b.own < b.window }
+func (b *backlog) takesForwarded() bool { return !b.closed && b.bytes-b.own < b.size() }
 
 // tick adapts the window to the rate since the last measurement. A low rate may be just a short pause, so the window shrinks
 // by at most half at a time.

@@ -24,7 +24,7 @@ type proposalQueue struct {
 	crowd   *crowd
 
 	// waiting are the commands that have not been shipped, the next one first. New commands are inserted by rank. Commands that have to
-	// be proposed again are put at the front.
+	// be proposed again come first within their rank.
 	waiting []*proposal
 	// inFlight are the shipments to another leader that have not ended.
 	//
@@ -134,11 +134,11 @@ func (q *proposalQueue) room() int {
 	b := &q.raft.backlog
 	switch {
 	case q.raft.role != raft.StateLeader:
-		return min(proposeBytes, b.window-q.inFlightBytes)
+		return min(proposeBytes, b.size()-q.inFlightBytes)
 	case b.closed:
 		return 0
 	}
-	return min(proposeBytes, b.window-b.own)
+	return min(proposeBytes, b.size()-b.own)
 }
 
 // gather creates entries from the commands at the head of the queue. It returns the entries, the number of commands taken from the queue,
@@ -292,6 +292,9 @@ func (l *loop) proposeAgain(lost []*proposal) {
 			commands = append(commands, p)
 		}
 	}
-	l.proposals.waiting = append(commands, l.proposals.waiting...)
+	commands = append(commands, l.proposals.waiting...)
+	// An alarm must not wait behind the writes that it is to stop.
+	slices.SortStableFunc(commands, func(a, b *proposal) int { return cmp.Compare(a.rank(), b.rank()) })
+	l.proposals.waiting = commands
 	l.changes.waiting = append(changes, l.changes.waiting...)
 }

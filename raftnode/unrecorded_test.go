@@ -2,6 +2,8 @@ package raftnode
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -122,5 +124,43 @@ func TestReplacedEntriesAreReleased(t *testing.T) {
 	add(10)
 	if u.release(10); u.bytes != 0 {
 		t.Errorf("the record covers the whole log, but %d bytes are left", u.bytes)
+	}
+}
+
+// On a nearly full disk, a member ships no more than fits, however large its window has become.
+func TestWindowOnASmallDisk(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, useSmallDisk)
+		c.leader().mustPut("a")
+		follower := c.follower()
+		var shipped atomic.Int64
+		c.setDrop(func(m *raftpb.Message) bool {
+			if m.GetType() == raftpb.MsgProp {
+				shipped.Add(int64(bytesOf(m.Entries)))
+			}
+			return m.GetType() == raftpb.MsgProp
+		})
+		follower.node.loop.calls.put(func(l *loop) { l.raft.backlog.window = maxWindow })
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		var clients sync.WaitGroup
+		for range 2 * boundMiB {
+			clients.Go(func() { _ = putMebibyte(ctx, follower.node) }) // none is answered
+		}
+		time.Sleep(10 * time.Millisecond)
+		if got := shipped.Load() >> 20; got != boundMiB/2 {
+			t.Errorf("the follower has shipped %d MiB", got)
+		}
+		clients.Wait()
+	})
+}
+
+// After a change of leader, an alarm still overtakes the writes that were lost together with it.
+func TestLostAlarmGoesFirst(t *testing.T) {
+	write, alarm, waiting := &proposal{id: 1, clients: true}, &proposal{id: 2}, &proposal{id: 3, clients: true}
+	l := &loop{proposals: &proposalQueue{waiting: []*proposal{waiting}}, changes: &confChanges{}}
+	l.proposeAgain([]*proposal{write, alarm})
+	if !slices.Equal(l.proposals.waiting, []*proposal{alarm, write, waiting}) {
+		t.Errorf("the first command is number %d", l.proposals.waiting[0].id)
 	}
 }
