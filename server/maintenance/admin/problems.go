@@ -178,9 +178,11 @@ func roomProblems(members []*schedulepb.Figures) (found []problem) {
 }
 
 // forecast returns one warning for all files that fill up, or "" if none does. All members have the same content, so
-// the advice for the one with the least room also helps the others.
+// the advice for the one with the least room also helps the others. One that is stuck has older content.
 func forecast(members []*schedulepb.Figures) string {
-	warned := slices.DeleteFunc(slices.Clone(members), func(f *schedulepb.Figures) bool { return f.Forecast == "" })
+	warned := slices.DeleteFunc(slices.Clone(members), func(f *schedulepb.Figures) bool {
+		return f.Forecast == "" || isStuck(f)
+	})
 	if len(warned) == 0 {
 		return ""
 	}

@@ -36,6 +36,9 @@ func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 			"free space there, or %s", name, name, sizes, withoutMoreSpace(f, members))
 	case f.NoSpace: // the advice is next to the alarm
 		return fmt.Sprintf("writes are refused because the disk of %s is nearly full: %s", name, sizes)
+	case isStuck(f):
+		return fmt.Sprintf("the disk of %s is full, so the other members continue without this one: %s; "+
+			"free space there, or %s", name, sizes, withoutMoreSpace(f, members))
 	case f.WritesWaitFor != "":
 		return fmt.Sprintf("writes to %s wait for room, because its disk is nearly full: %s", name, sizes)
 	}
@@ -57,18 +60,33 @@ func lowDiskProblem(f *schedulepb.Figures) string {
 		"because writes are refused before it is full", name, bytesize.Text(d.Free))
 }
 
-// withoutMoreSpace returns the remedy for a member that lacks the space for the leader's file next to its own.
+// isStuck reports whether a full disk keeps a member from applying entries, so that no compaction reaches it.
+func isStuck(f *schedulepb.Figures) bool {
+	return f.FullDisk != nil && (f.FullDisk.ForState || f.CommitStalledFor > 0 || f.LogStalledFor > 0)
+}
+
+// withoutMoreSpace returns the next step for a member that is stuck. Only a new file helps it, so the content has to
+// fit next to the old file, or at least instead of it.
 func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) string {
-	if i := slices.IndexFunc(members, (*schedulepb.Figures).GetIsLeader); i >= 0 {
-		leader := members[i]
-		packed := leader.GetAccount().GetPacked()
-		if packed > 0 && packed+reserve.Last <= f.FullDisk.Free {
-			if !room.Reported(members, false).Members[i].DiskHolds(packed) {
-				return "on the disk of the leader, which has no room for the defragmentation that would shrink its file"
-			}
-			return "shrink the leader's file with " +
-				cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
-		}
+	const replace = "replace the member with an empty one, which needs no space for its old file"
+	i := slices.IndexFunc(members, (*schedulepb.Figures).GetIsLeader)
+	if i < 0 || members[i].GetAccount().GetPacked() == 0 {
+		return replace
 	}
-	return "replace the member with an empty one, which needs no space for its old file"
+	leader := members[i]
+	beside := f.FullDisk.Free - reserve.Last
+	instead := beside + f.File
+	switch packed := leader.Account.Packed; {
+	case f.FullDisk.ForState && packed <= beside && !room.Reported(members, false).Members[i].DiskHolds(packed):
+		return "on the disk of the leader, which has no room for the defragmentation that would shrink its file"
+	case f.FullDisk.ForState && packed <= beside:
+		return "shrink the leader's file with " +
+			cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
+	case packed <= instead:
+		return replace
+	case leader.Account.PackedLater <= instead && leader.Revision > leader.CompactRevision:
+		return fmt.Sprintf("give up the history before revision %d with %s, and look at the status again",
+			leader.Revision, cmdline.Ctl("compaction", fmt.Sprint(leader.Revision)))
+	}
+	return "delete keys, and look at the status again"
 }

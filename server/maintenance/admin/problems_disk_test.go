@@ -20,3 +20,24 @@ func TestAdviceToShrinkTheLeader(t *testing.T) {
 		}
 	}
 }
+
+// A member has filled its disk while the others continued, and cannot commit. The status names a step that needs no
+// more space, and not the advice that the member derives from its old content.
+func TestAdviceForAStuckMember(t *testing.T) {
+	for want, account := range map[string]*schedulepb.Account{
+		"replace the member": {Packed: 200 << 20},
+		"compaction 9":       {Packed: 300 << 20, PackedLater: 200 << 20},
+		"delete keys":        {Packed: 300 << 20, PackedLater: 300 << 20},
+	} {
+		stuck := &schedulepb.Figures{
+			File: 250 << 20, FullDisk: &schedulepb.FullDisk{Needed: 50 << 20}, CommitStalledFor: 1, Forecast: "old",
+		}
+		members := []*schedulepb.Figures{stuck, {IsLeader: true, Revision: 9, Account: account}}
+		if got := diskProblem(stuck, members); !strings.Contains(got, want) {
+			t.Errorf("%q is missing in: %s", want, got)
+		}
+		if got := forecast(members); got != "" {
+			t.Errorf("the forecast is %q", got)
+		}
+	}
+}

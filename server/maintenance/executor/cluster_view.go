@@ -104,6 +104,8 @@ func (v *clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 				out[i] = v.own.read()
 			case etcd && m.Started():
 				out[i] = v.askEtcd(ctx, m, version, lead)
+			case !m.Started() && !etcd && !v.peers.ActiveSince(m.ID).IsZero():
+				out[i] = v.askNewMember(ctx, m)
 			default:
 				asked, began := v.Now(), time.Now()
 				out[i] = AskFigures(ctx, v.peers, m)
@@ -124,6 +126,18 @@ func (v *clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 	asking.Wait()
 	slices.SortFunc(out, func(a, b *schedulepb.Figures) int { return cmp.Compare(a.Member, b.Member) })
 	return out
+}
+
+// askNewMember returns the figures of a member that runs, but has not published itself. It cannot do that before it has
+// the state of the leader, so only the member knows if its disk is the reason.
+func (v *clusterView) askNewMember(ctx context.Context, m membership.Member) *schedulepb.Figures {
+	f := AskFigures(ctx, v.peers, m)
+	if own := callFigures(ctx, v.peers, m.ID); own.FullDisk.GetForState() {
+		f.Name = own.Name
+		f.FullDisk = own.FullDisk
+		f.Unhealthy = "was added and has no room for the leader's database"
+	}
+	return f
 }
 
 // askEtcd returns the figures of a member that runs etcd, as far as etcd provides them. The calls may need
@@ -178,7 +192,11 @@ func AskFigures(ctx context.Context, through network, m membership.Member) *sche
 	if !m.Started() {
 		return &schedulepb.Figures{NotStarted: true, Unhealthy: "was added and has not been started yet"}
 	}
-	conn, err := through.Conn(m.ID)
+	return callFigures(ctx, through, m.ID)
+}
+
+func callFigures(ctx context.Context, through network, id uint64) *schedulepb.Figures {
+	conn, err := through.Conn(id)
 	if err != nil {
 		return &schedulepb.Figures{Unhealthy: health.NoAnswer} // the member was just added or removed
 	}

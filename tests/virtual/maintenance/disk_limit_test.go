@@ -165,3 +165,30 @@ func TestWALDirOnTheSameDisk(t *testing.T) {
 		c.Wait("the end of the alarm", func() bool { return len(c.Alarms()) == 0 })
 	})
 }
+
+// A new member cannot publish itself before it has the leader's file. If it has no room for that, the status says so.
+func TestNewMemberWithoutRoom(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), withoutRecovery(), cluster.Configure(func(c *config.Config) {
+			c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = 2, 1, -1
+		}))
+		leader := c.Leader()
+		if err := writeMebibytes(t, leader, 8, time.Second); err != nil {
+			t.Fatal(err)
+		}
+		added := c.Prepare()
+		if _, err := leader.Client().MemberAddAsLearner(t.Context(), []string{added.PeerURL()}); err != nil {
+			t.Fatal(err)
+		}
+		added.LeaveOnDisk(6 << 20)
+		added.Launch()
+		time.Sleep(30 * time.Second)
+		status, err := leader.UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		find(t, "("+added.Name+" cannot catch up.*upkeepctl compaction )", strings.Join(status.Problems, "\n"))
+		added.EmptyDisk()
+		added.WaitReady()
+	})
+}
