@@ -21,9 +21,9 @@ type space struct {
 	left int64 // see Machine.LeaveOnDisk; 0 if it is not in effect
 	// leftIn is the only directory for which left is reported, or "" for all.
 	leftIn string
-	// size is shared by the files below the directory that root returns; see Machine.SizeDisk.
-	size int64
-	root func() string
+	// size is shared by the files below the directories that roots returns; see Machine.SizeDisk.
+	size  int64
+	roots func() []string
 }
 
 func (d *disk) changeSpace(change func(*space)) {
@@ -42,14 +42,21 @@ func (d *disk) freeBytes(dir string) (int64, error) {
 	case s.left > 0 && (s.leftIn == "" || s.leftIn == dir):
 		return s.left + holeBytes(filepath.Join(dir, "db")), nil
 	case s.size > 0:
-		return max(0, s.size-usedBytes(s.root())), nil
+		return max(0, s.size-s.used()), nil
 	}
 	return vfs.FreeBytes(dir)
 }
 
 // lacks reports whether the disk has less than n free bytes for a write. n may be 0 or less.
 func (s space) lacks(n int64) bool {
-	return n > 0 && (s.full || (s.size > 0 && usedBytes(s.root())+n > s.size))
+	return n > 0 && (s.full || (s.size > 0 && s.used()+n > s.size))
+}
+
+func (s space) used() (sum int64) {
+	for _, root := range s.roots() {
+		sum += usedBytes(root)
+	}
+	return sum
 }
 
 // usedBytes returns the space that the files below root take. It skips the files that are removed meanwhile.

@@ -42,7 +42,12 @@ func (m *Machine) LeaveOnDiskOf(dir string, bytes int64) {
 
 // SizeDisk gives the disk a size, which the files in the data directory fill. Writes beyond it fail. 0 means no limit.
 func (m *Machine) SizeDisk(bytes int64) {
-	m.disk.changeSpace(func(s *space) { s.size, s.root = bytes, m.DataDir })
+	m.disk.changeSpace(func(s *space) { s.size, s.roots = bytes, func() []string { return []string{m.DataDir()} } })
+}
+
+// ShareDisk is like SizeDisk for a disk that holds the data directories of several members, including this one.
+func (m *Machine) ShareDisk(bytes int64, dirs []string) {
+	m.disk.changeSpace(func(s *space) { s.size, s.roots = bytes, func() []string { return dirs } })
 }
 
 // EmptyDisk ends FillDisk and LeaveOnDisk.

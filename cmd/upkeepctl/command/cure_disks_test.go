@@ -9,13 +9,22 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// If the disk is the limit, the advice works too, and needs no larger disk.
+// However clients have filled the disks, writes come back with what the status prints, and without a larger disk.
+//
+// One story in eight is a steady load, whose advice is checked as in TestAnyFullDatabase. The others are floods.
 func TestAnyFullDisk(t *testing.T) {
 	if testing.Short() || virtual.RaceDetector {
 		t.Skip("is slow")
 	}
-	searchSeeds(t, []uint64{18}, func(t *testing.T, seed uint64) {
-		inVirtualTime(t, func(t *testing.T, _ *network) { startStory(t, seed, true).play() })
+	// These two are short. In 55, the deletion of many small keys must fit.
+	searchSeeds(t, []uint64{18, 55}, func(t *testing.T, seed uint64) {
+		inVirtualTime(t, func(t *testing.T, _ *network) {
+			if seed%8 == 2 {
+				startStory(t, seed, true).play()
+			} else {
+				startFlood(t, seed).play()
+			}
+		})
 	})
 }
 
