@@ -21,6 +21,8 @@ const wideKeys = 200_000
 // wide times all operations; see the package of that name. The row interleaves the servers by itself, and ignores
 // --rounds.
 func (b *bench) wide(ctx context.Context) error {
+	// Without collections, each large answer would go to memory that the kernel must provide first.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	c := b.wideConfig()
 	began := time.Now()
 	results, err := wide.Run(ctx, c)

@@ -10,6 +10,9 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/encoding"
+	protocodec "google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -23,7 +26,7 @@ func (s *side) dial(endpoint string) (*grpc.ClientConn, error) {
 	const pause = 20 * time.Millisecond // between attempts to reach a member that is starting
 	return grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.ForceCodecV2(newCodec())),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: pause, MaxDelay: pause}, MinConnectTimeout: time.Minute,
 		}),
@@ -37,6 +40,18 @@ func (s *side) dial(endpoint string) (*grpc.ClientConn, error) {
 		) (grpc.ClientStream, error) {
 			return open(ctx, desc, conn, etcdName(method), opts...)
 		}))
+}
+
+// codec decodes without reflection and without a copy of each key and value, so that the client takes less of the time.
+type codec struct{ encoding.CodecV2 }
+
+func newCodec() codec { return codec{encoding.GetCodecV2(protocodec.Name)} }
+
+func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+	if message, ok := v.(interface{ UnmarshalVTUnsafe([]byte) error }); ok {
+		return message.UnmarshalVTUnsafe(data.Materialize())
+	}
+	return c.CodecV2.Unmarshal(data, v)
 }
 
 // etcdName turns the name of a method in our generated code into the one that both programs serve.
