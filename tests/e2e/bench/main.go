@@ -143,7 +143,7 @@ func parseOptions(args []string) (*options, error) {
 	o.operations = regexp.MustCompile("")
 	f.Func("operations", "operations of the row wide, as a regular expression such as '^lease.*gRPC' (default all)",
 		scenarioFlag(&o.operations))
-	f.DurationVar(&o.operationTime, "operation-time", 600*time.Millisecond,
+	f.DurationVar(&o.operationTime, "operation-time", 400*time.Millisecond,
 		"time for each operation of the row wide; a longer one reduces the noise, and suits a profiler")
 	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the snapshots of etcd")
 	f.DurationVar(&o.limit, "limit", 10*time.Minute,

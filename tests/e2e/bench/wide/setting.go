@@ -20,7 +20,7 @@ const (
 	roles // authentication is enabled
 	leases
 
-	// notOverHTTP marks a call that has no path, or whose answer is too large for JSON.
+	// notOverHTTP marks a call that has no path, that needs a dialog, or that takes seconds in the large store.
 	notOverHTTP
 
 	everywhere = small | large | three | secure | roles | leases

@@ -15,10 +15,8 @@ var clusterCalls = []operation{
 	}},
 	{"snapshot", small | secure, (*trial).snapshot},
 	{"snapshot", large | notOverHTTP, (*trial).snapshot},
-	{"defragment", small | large | three, func(t *trial) {
-		must(t.timed.Defragment(t.ctx, &pb.DefragmentRequest{}))
-		want(t.count([]byte(stored)), len(t.keys))
-	}},
+	{"defragment", small | three, (*trial).defragment},
+	{"defragment", large | notOverHTTP, (*trial).defragment},
 	{"alarm list", small | three, func(t *trial) {
 		want(len(must(t.timed.Alarm(t.ctx, &pb.AlarmRequest{})).Alarms), 0)
 	}},
@@ -60,6 +58,11 @@ func (t *trial) snapshot() {
 	size := 0
 	drain(must(t.timed.Snapshot(t.ctx, &pb.SnapshotRequest{})), func(r *pb.SnapshotResponse) { size += len(r.Blob) })
 	want(size%512, 32) // whole pages and a SHA-256
+}
+
+func (t *trial) defragment() {
+	must(t.timed.Defragment(t.ctx, &pb.DefragmentRequest{}))
+	want(t.count([]byte(stored)), len(t.keys))
 }
 
 var pages = []operation{

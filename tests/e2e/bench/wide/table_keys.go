@@ -104,11 +104,8 @@ var writeCalls = []operation{
 	{"txn of 128 puts", small | large | three | roles, func(t *trial) {
 		t.txn(&pb.TxnRequest{Success: t.puts(t.fresh(), txnOps, noLease)})
 	}},
-	{"compact", small | large | three, func(t *trial) {
-		revision := t.write([]byte(scratch), 100, noLease)
-		r := must(t.timed.Compact(t.ctx, &pb.CompactionRequest{Revision: revision, Physical: true}))
-		want(r.Header.GetRevision(), revision)
-	}},
+	{"compact", small | three, (*trial).compact},
+	{"compact", large | notOverHTTP, (*trial).compact},
 }
 
 var watchCalls = []operation{
@@ -188,6 +185,12 @@ func (t *trial) txn(r *pb.TxnRequest) []*pb.ResponseOp {
 	want(response.Succeeded, true)
 	want(len(response.Responses), len(r.Success))
 	return response.Responses
+}
+
+func (t *trial) compact() {
+	revision := t.write([]byte(scratch), 100, noLease)
+	r := must(t.timed.Compact(t.ctx, &pb.CompactionRequest{Revision: revision, Physical: true}))
+	want(r.Header.GetRevision(), revision)
 }
 
 func (t *trial) deleteAll(prefix []byte, n int, withValues bool) {
