@@ -93,6 +93,15 @@ func (f *Filter) passes(created, modified int64) bool {
 // Selects reports whether the options have an order or a filter, so that the read examines every key in its range.
 func (o *RangeOptions) Selects() bool { return o.Order != Order{} || o.Filter != Filter{} }
 
+type brieflyKey struct{}
+
+// Briefly returns a context for reads that must not take long. The pairs that an Order or a Filter discards then count
+// toward MaxBytes too, so that it also limits the time.
+func Briefly(ctx context.Context) context.Context { return context.WithValue(ctx, brieflyKey{}, true) }
+
+// briefly is the context of the reads in a WriteTxn, for which other writes wait.
+var briefly = Briefly(context.Background())
+
 // candidate is a pair that may be part of the result.
 type candidate struct {
 	index.Found
@@ -167,8 +176,8 @@ type selection struct {
 
 // search examines all keys in a span.
 func (sel *selection) search(ctx context.Context, span index.Span, rev int64, buf *buffer) error {
-	opt, examinedBytes := &sel.opt, int64(0)
-	if opt.Filter == (Filter{}) && !opt.Brief { // the number of candidates is known, so their list need not grow
+	opt, brief, examinedBytes := &sel.opt, ctx.Value(brieflyKey{}) != nil, int64(0)
+	if opt.Filter == (Filter{}) && !brief { // the number of candidates is known, so their list need not grow
 		if n := sel.store.index.CountUpTo(span, rev, sel.limit); !opt.exceeds(n * pairBytes) {
 			sel.best.list = make([]candidate, 0, n)
 		}
@@ -179,19 +188,19 @@ func (sel *selection) search(ctx context.Context, span index.Span, rev int64, bu
 		}
 		buf.found, buf.keys = sel.store.index.Peek(buf.found[:0], buf.keys[:0], &span, rev)
 		sel.keys += int64(len(buf.found))
-		if opt.Brief {
+		if brief {
 			for i := range buf.found {
 				examinedBytes += loadedBytes(&buf.found[i], !sel.needsStored(&buf.found[i]))
 			}
 			if opt.exceeds(examinedBytes) {
-				return &TooLargeError{Estimate: examinedBytes}
+				return &TooLargeError{Estimate: 2 * opt.MaxBytes, Unfinished: true}
 			}
 		}
 		if err := sel.examine(buf); err != nil || span.Done() {
 			return err
 		}
-		// A read with a small result does not wait for a processor, so hundreds of searches may run at once. If each
-		// used its whole time slice, they would delay Raft by seconds.
+		// The searches that follow transactions wait for no processor, so many may run at once. If each used its whole
+		// time slice, they would delay Raft.
 		runtime.Gosched()
 	}
 }

@@ -1,7 +1,6 @@
 package mvcc
 
 import (
-	"context"
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -60,14 +59,14 @@ func (w *WriteTxn) Revision() int64 {
 	return w.main
 }
 
-// Range is like Store.Range, but also sees the changes of the transaction.
+// Range is like Store.Range with a context from Briefly, but also sees the changes of the transaction.
 func (w *WriteTxn) Range(key, end []byte, opt RangeOptions) (*RangeResult, error) {
 	current := w.Revision()
 	rev, err := opt.revision(current, w.store.AppliedCompactRevision())
 	if err != nil {
 		return nil, err
 	}
-	return w.store.readAt(context.Background(), key, end, rev, current, opt)
+	return w.store.readAt(briefly, key, end, rev, current, opt)
 }
 
 // Put sets key to value, and attaches the key to the given lease, or to none if lease is 0. It does not retain key

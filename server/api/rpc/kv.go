@@ -65,7 +65,7 @@ func (s *kvService) readRange(ctx context.Context, allowed access, r *pb.RangeRe
 	resp *pb.RangeResponse, reserved *budget.Reservation, err error,
 ) {
 	reserved, err = s.readWithin(ctx, allowed, 2, reading{
-		read: func(maxBytes int64) (bytes int64, err error) {
+		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
 			resp, err = s.LimitedKV.RangeWithin(ctx, r, maxBytes)
 			return int64(resp.SizeVT()), err
 		},
@@ -84,7 +84,7 @@ func (s *kvService) encodeRange(ctx context.Context, allowed access, r *pb.Range
 	pairs := pairWriter{pool: s.codec.buffers}
 	var resp *pb.RangeResponse
 	reserved, err := s.readWithin(ctx, allowed, 1, reading{
-		read: func(maxBytes int64) (bytes int64, err error) {
+		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
 			pairs.reset()
 			resp, err = s.LimitedKV.EncodedRange(ctx, r, maxBytes, pairs.add)
 			return pairs.held, err
@@ -165,7 +165,7 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 		return nil, nil, err
 	}
 	reserved, err = s.readWithin(ctx, allowed, 2, reading{
-		read: func(maxBytes int64) (bytes int64, err error) {
+		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
 			resp, err = s.LimitedKV.ReadTxnWithin(ctx, r, maxBytes)
 			return int64(resp.SizeVT()), err
 		},

@@ -28,7 +28,8 @@ type LimitedKV interface {
 	// EncodedRange calls add with each encoded pair of a range. The pair is valid only until add returns. The returned
 	// response contains no pairs. apply.Encodable must be true for the request.
 	EncodedRange(ctx context.Context, req *pb.RangeRequest, maxBytes int64, add func(pair []byte)) (*pb.RangeResponse, error)
-	// RangeBytes estimates the memory for the response to a range request.
+	// RangeBytes estimates the memory for the response to a range request. If this takes too long for mvcc.Briefly, the
+	// error is a *mvcc.TooLargeError.
 	RangeBytes(ctx context.Context, req *pb.RangeRequest) (int64, error)
 }
 
@@ -120,7 +121,7 @@ func (s *service) wholeFor(ctx context.Context, who access, copies, bytes int64)
 // reading reads a response, at first with a small limit.
 type reading struct {
 	// read reads the response, and returns its size. If it is larger than maxBytes, the error is a *mvcc.TooLargeError. 0 means no limit.
-	read func(maxBytes int64) (bytes int64, err error)
+	read func(ctx context.Context, maxBytes int64) (bytes int64, err error)
 	// drop releases the memory of the response that was read last.
 	drop func()
 }
@@ -143,13 +144,14 @@ func (s *service) readWithin(ctx context.Context, who access, copies int64, r re
 	return reserved, nil
 }
 
-// readSmall reads a response if it is small and need not wait. Otherwise, the error is a *mvcc.TooLargeError.
+// readSmall reads a response if it is small, takes no long search, and need not wait. Otherwise, the error is a
+// *mvcc.TooLargeError.
 func (s *service) readSmall(ctx context.Context, who access, copies int64, r reading) (*budget.Reservation, error) {
 	if !s.Budget.BeginSmall(largeBytes) {
 		return nil, &mvcc.TooLargeError{Estimate: largeBytes}
 	}
 	defer s.Budget.EndSmall(largeBytes)
-	bytes, err := r.read(largeBytes)
+	bytes, err := r.read(mvcc.Briefly(ctx), largeBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +164,7 @@ func (s *service) readSmall(ctx context.Context, who access, copies int64, r rea
 
 func (s *service) waitAndRead(ctx context.Context, who access, copies int64, r reading) (*budget.Reservation, error) {
 	if s.Budget == nil {
-		_, err := r.read(0)
+		_, err := r.read(ctx, 0)
 		return nil, err
 	}
 	reserved, err := s.readSmall(ctx, who, copies, r)
@@ -177,7 +179,7 @@ func (s *service) waitAndRead(ctx context.Context, who access, copies int64, r r
 		if waitErr != nil {
 			return nil, waitErr
 		}
-		if _, err = r.read(need); err == nil {
+		if _, err = r.read(ctx, need); err == nil {
 			return reserved, nil
 		}
 		reserved.Release()
@@ -313,14 +315,32 @@ func (s *service) reserveAnswer(ctx context.Context, command *pb.InternalRaftReq
 	if err != nil {
 		return nil, err
 	}
-	e := answerEstimate{ctx: ctx, kv: s.LimitedKV, who: who, enough: s.Budget.Largest()}
-	e.command(command)
-	if reserved, ok := s.reserveSmall(ctx, who, 2, e.bytes); ok {
+	bytes, err := s.estimateAnswer(ctx, who, command)
+	if err != nil {
+		return nil, err
+	}
+	if reserved, ok := s.reserveSmall(ctx, who, 2, bytes); ok {
 		return reserved, nil
 	}
-	reserved, err := s.reserveWhole(ctx, who, 2, e.bytes)
+	reserved, err := s.reserveWhole(ctx, who, 2, bytes)
 	reserved.FreeProcessor()
 	return reserved, err
+}
+
+// estimateAnswer returns the memory of the pairs that a command returns. For a long search, it waits for a processor.
+func (s *service) estimateAnswer(ctx context.Context, who access, command *pb.InternalRaftRequest) (int64, error) {
+	e := answerEstimate{ctx: mvcc.Briefly(ctx), kv: s.LimitedKV, who: who, enough: s.Budget.Largest()}
+	if e.command(command); !e.unfinished {
+		return e.bytes, nil
+	}
+	processor, err := s.reserveWhole(ctx, who, 1, largeBytes)
+	if err != nil {
+		return 0, err
+	}
+	defer processor.Release()
+	e = answerEstimate{ctx: ctx, kv: e.kv, who: who, enough: e.enough}
+	e.command(command)
+	return e.bytes, nil
 }
 
 // answerEstimate sums the memory of the pairs that a command returns. For a transaction, it uses the larger branch.
@@ -336,6 +356,8 @@ type answerEstimate struct {
 	// written is the size of the pairs that the command has written so far. Every later range in the command may return these pairs, so
 	// their size is added to the size of each range.
 	written int64
+	// unfinished is set if a range is missing from the sum, because ctx allows only brief searches.
+	unfinished bool
 }
 
 func (e *answerEstimate) command(r *pb.InternalRaftRequest) {
@@ -354,11 +376,12 @@ func (e *answerEstimate) txn(r *pb.TxnRequest) {
 	e.ops(r.Success)
 	failure.ops(r.Failure)
 	e.bytes, e.written = max(e.bytes, failure.bytes), max(e.written, failure.written)
+	e.unfinished = e.unfinished || failure.unfinished
 }
 
 func (e *answerEstimate) ops(ops []*pb.RequestOp) {
 	for _, op := range ops {
-		if e.bytes > e.enough {
+		if e.bytes > e.enough || e.unfinished {
 			return
 		}
 		switch {
@@ -398,5 +421,7 @@ func (e *answerEstimate) pairs(r *pb.RangeRequest) {
 	// Ignore the error of a range that cannot be read, for example at a compacted revision. The command is refused when it is applied.
 	if bytes, err := e.kv.RangeBytes(e.ctx, r); err == nil {
 		e.bytes += bytes
+	} else if errors.As(err, new(*mvcc.TooLargeError)) {
+		e.unfinished = true
 	}
 }

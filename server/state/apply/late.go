@@ -160,6 +160,5 @@ func (l *lateReads) result(store *mvcc.Store, value any) (any, error) {
 type writing struct{ *mvcc.WriteTxn }
 
 func (w writing) Range(_ context.Context, key, end []byte, opt mvcc.RangeOptions) (*mvcc.RangeResult, error) {
-	opt.Brief = true // other commands wait, so a small result is not worth a long search
 	return w.WriteTxn.Range(key, end, opt)
 }

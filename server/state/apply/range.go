@@ -69,12 +69,13 @@ func RangeWithin(ctx context.Context, r Reader, req *pb.RangeRequest, maxBytes i
 // sampleBytes is the size of the sample from which the size of a range is estimated.
 const sampleBytes = 64 << 10
 
-// RangeBytes estimates the memory for the response to a range request. The result is exact for small responses.
+// RangeBytes estimates the memory for the response to a range request. The result is exact for small responses. If
+// this takes too long for mvcc.Briefly, the error is a *mvcc.TooLargeError.
 func RangeBytes(ctx context.Context, r Reader, req *pb.RangeRequest) (int64, error) {
 	opt := storeOptions(req, sampleBytes)
 	opt.SizeOnly = true
 	found, err := r.Range(ctx, req.Key, rangeEnd(req.RangeEnd), opt)
-	if tooLarge := new(mvcc.TooLargeError); errors.As(err, &tooLarge) {
+	if tooLarge := new(mvcc.TooLargeError); errors.As(err, &tooLarge) && !tooLarge.Unfinished {
 		return tooLarge.Estimate, nil
 	}
 	if err != nil {
