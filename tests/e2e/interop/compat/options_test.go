@@ -78,6 +78,39 @@ func TestRangeOptions(t *testing.T) {
 	}
 }
 
+// etcd promises no order for pairs that tie, but its sort is stable for up to 12 pairs. Programs that read the keys of
+// one transaction in the order of their revisions may rely on this without knowing it.
+func TestTiesInSmallRanges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes")
+	}
+	p := startPair(t, setting{members: 1})
+	defer p.stop()
+	play := func(req proto.Message) {
+		if err := p.play(step{req: req}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for keys := range slices.Chunk([]byte("hcjaelbgkdif"), 4) {
+		txn := &pb.TxnRequest{}
+		for _, key := range keys {
+			put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte{key}, Value: []byte{key % 3}}}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: put})
+		}
+		play(txn)
+	}
+	for target := range pb.RangeRequest_SortTarget_name {
+		for _, order := range []pb.RangeRequest_SortOrder{pb.RangeRequest_ASCEND, pb.RangeRequest_DESCEND} {
+			for _, limit := range []int64{0, 1, 5} {
+				play(&pb.RangeRequest{
+					Key: []byte("a"), RangeEnd: []byte("z"), Limit: limit,
+					SortTarget: pb.RangeRequest_SortTarget(target), SortOrder: order,
+				})
+			}
+		}
+	}
+}
+
 // forEtcd returns the step to send to etcd, which needs help with a sort target without a sort order:
 //
 //   - With a limit, the order is added, because etcd would sort only the first keys.
