@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
@@ -106,9 +107,6 @@ func (d Dir) dropAside(disk Disk) error {
 	return errors.Join(errs...)
 }
 
-// roomForLog is the free space that a member needs for the next segments of its log.
-const roomForLog = 128 << 20
-
 // MakeRoom deletes old data, oldest first, while the disk has no room for the log and for a defragmentation of a database of the given size. Old
 // data means the directories that were set aside, and damaged databases. MakeRoom first calls mayDelete, which must show that the
 // cluster runs with this member. It reports whether old data is left.
@@ -126,7 +124,7 @@ func MakeRoom(o Options, databaseBytes int64, mayDelete func() bool) (left bool,
 	}
 	for _, path := range slices.Concat(old, inWAL, damaged) {
 		free, err := o.Disk.Free(filepath.Dir(path))
-		if err != nil || free >= databaseBytes+roomForLog || !mayDelete() {
+		if err != nil || free >= databaseBytes+reserve.BesideOldData || !mayDelete() {
 			left = true
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -36,10 +37,10 @@ func (r *Restorer) saveSafety(ctx context.Context, o Options) (string, error) {
 	if err := removeUnfinished(dir); err != nil {
 		return "", err
 	}
-	size := r.Backend.Sizes().File
-	if free, err := r.FreeBytes(dir); err == nil && free < 3*size {
+	needed := reserve.RestoreFiles * r.Backend.Sizes().File
+	if free := reserve.Measured(r.FreeBytes(dir)); free < needed {
 		return "", refuse("the disk of %s has %d free bytes, but the safety snapshot, the staged snapshot and the new database need about %d",
-			dir, free, 3*size)
+			dir, free, needed)
 	}
 	take := r.Backend.Snapshot
 	if o.Snapshot != "" && r.Backend.Damage() != nil { // the restore may be the repair

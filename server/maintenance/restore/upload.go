@@ -35,9 +35,7 @@ func (r *Restorer) Serve(ctx context.Context, first *upkeeppb.RestoreRequest, ne
 		}
 		options.Snapshot = file.Name()
 		defer os.Remove(file.Name())
-		// The safety snapshot and the staged file need as much space as the snapshot itself, so the snapshot may use only a third of the
-		// free space.
-		limit := reserve.Measured(r.FreeBytes(r.SnapDir)) / 3
+		limit := reserve.Measured(r.FreeBytes(r.SnapDir)) / reserve.RestoreFiles
 		if err := errors.Join(receiveChunks(vfs.Appending(file), limit, first, next), file.Close()); err != nil {
 			return err
 		}
