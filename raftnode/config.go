@@ -80,8 +80,8 @@ type Config struct {
 	// UnrecordedBytes returns the size of the entries after the newest snapshot record from which the member accepts no
 	// further ones; see unrecorded.go. It must not block. If it is nil, there is no limit.
 	UnrecordedBytes func() int64
-	// CommitSoon asks the state machine to make its applied entries durable soon, because further ones wait for that. It
-	// must not block. It may be nil.
+	// CommitSoon asks the state machine to make its applied entries durable soon, because further ones wait for that.
+	// It must not block. It may be nil.
 	CommitSoon func()
 	// RequestTimeout limits a proposal or a read whose context has no earlier deadline. 0 means 5 s plus two election timeouts.
 	RequestTimeout time.Duration

@@ -27,11 +27,16 @@ func FuzzSnapshotChunks(f *testing.F) {
 	whole.Write([]byte("database"))
 	sum := whole.Sum(nil)
 	header := &peerpb.SnapshotHeader{Id: "a", SizeBytes: 8}
-	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{Offset: 4, Data: []byte("base"), Xxh64: sum}))
-	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{Header: header, Offset: 4, Data: []byte("base"), Xxh64: sum}))
+	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")},
+		&peerpb.SnapshotChunk{Offset: 4, Data: []byte("base"), Xxh64: sum}))
+	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")}, &peerpb.SnapshotChunk{
+		Header: header, Offset: 4, Data: []byte("base"), Xxh64: sum,
+	}))
 	f.Add(frames(&peerpb.SnapshotChunk{Header: header, Data: []byte("data")},
 		&peerpb.SnapshotChunk{Header: &peerpb.SnapshotHeader{Id: "b", SizeBytes: 1 << 63, Image: "i"}}, &peerpb.SnapshotChunk{Offset: 1 << 63}))
-	f.Add(frames(&peerpb.SnapshotChunk{Header: &peerpb.SnapshotHeader{Id: "a"}, Xxh64: []byte{1}}, &peerpb.SnapshotChunk{Xxh64: sum}))
+	f.Add(frames(&peerpb.SnapshotChunk{
+		Header: &peerpb.SnapshotHeader{Id: "a"}, Xxh64: []byte{1},
+	}, &peerpb.SnapshotChunk{Xxh64: sum}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		disk := vfs.NewMem()
 		if err := disk.MkdirAll("snap", 0o700); err != nil {

@@ -14,7 +14,9 @@ func TestAdviceToShrinkTheLeader(t *testing.T) {
 			IsLeader: true, File: 180 << 20, DiskFree: 20 << 20, Account: &schedulepb.Account{Packed: 30 << 20},
 			DiskNeeds: &schedulepb.DiskNeeds{Reusable: 150 << 20, MakesHoles: makesHoles},
 		}
-		absent := &schedulepb.Figures{FullDisk: &schedulepb.FullDisk{Free: 100 << 20, Needed: 182 << 20, ForState: true}}
+		absent := &schedulepb.Figures{
+			FullDisk: &schedulepb.FullDisk{Free: 100 << 20, Needed: 182 << 20, ForState: true},
+		}
 		if got := diskProblem(absent, []*schedulepb.Figures{absent, leader}); !strings.Contains(got, want) {
 			t.Errorf("holes: %t: %s", makesHoles, got)
 		}

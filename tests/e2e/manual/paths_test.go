@@ -13,7 +13,8 @@ import (
 var (
 	makeTarget = regexp.MustCompile("(?m)(?:^|`|\\$ |^    )make ([a-z-]+)")
 	sourcePath = regexp.MustCompile("(?:`|[` ]\\./)" +
-		`((?:backend|cmd|course|harness|internal|mvcc|packaging|proto|quota|raftnode|server|snapshot|tests)/[\w./-]*\w)`)
+		`((?:backend|cmd|course|harness|internal|mvcc|packaging|proto|quota|raftnode|server|snapshot|tests)` +
+		`/[\w./-]*\w)`)
 )
 
 // TestPaths checks that the targets of make and the folders of the source code that the pages name exist.
