@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -62,7 +63,7 @@ func (p *floodedCluster) followStatus() {
 		advises := func(problem string) bool {
 			return strings.HasPrefix(problem, "the disk of "+m.Name) && strings.Contains(problem, "replace the member")
 		}
-		if slices.ContainsFunc(strings.Split(text, "Problem "), advises) && m.IsVoter() { // a learner is new already
+		if slices.ContainsFunc(strings.Split(text, "Problem "), advises) && !p.replacing {
 			p.replaceMember(m)
 		}
 	}
@@ -107,6 +108,8 @@ func (p *floodedCluster) allWrite() bool       { return p.writing() == len(p.c.M
 
 // replaceMember replaces a member with an empty one that has an equal disk. The only member leaves last.
 func (p *floodedCluster) replaceMember(old *cluster.Member) {
+	p.replacing = true
+	defer func() { p.replacing = false }()
 	alone := p.members == 1
 	if !alone {
 		old.Kill()
@@ -128,7 +131,8 @@ func (p *floodedCluster) replaceMember(old *cluster.Member) {
 	revision := p.c.Members()[0].Server().Revision()
 	p.cure("the addition of a member", func() bool { return fresh.Running() && fresh.Server().Revision() >= revision })
 	fresh.WaitReady()
-	fresh.Promote()
+	promote := fmt.Sprintf("member promote %x", fresh.Server().ID())
+	p.cure("the start of a member", func() bool { return strings.Contains(p.ctl(promote), "promoted") })
 	if alone {
 		p.c.MoveLeader(fresh)
 		p.c.RemoveMember(old)

@@ -94,6 +94,8 @@ type floodedCluster struct {
 	t        *testing.T
 	c        *cluster.Cluster
 	leaseIDs []clientv3.LeaseID
+	// replacing is set during a replacement, because the operator makes one at a time.
+	replacing bool
 }
 
 // floodTTL is the time to live of the leases, which outlasts the flood.
