@@ -92,11 +92,11 @@ func (p *floodedCluster) run(words ...string) string {
 	return out
 }
 
-// writing returns the number of members through which a write succeeds.
+// writing returns the number of members through which a write succeeds, and whose databases commit.
 func (p *floodedCluster) writing() (members int) {
 	probe := []clientv3.Op{clientv3.OpPut("probe", strings.Repeat("v", 10_000))}
 	for _, m := range p.c.Members() {
-		if m.Running() && p.commits(m.Client(), probe, 5*time.Second) {
+		if m.Running() && m.Server().Figures().CommitStalledFor == 0 && p.commits(m.Client(), probe, 5*time.Second) {
 			members++
 		}
 	}

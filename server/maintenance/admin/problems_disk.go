@@ -76,15 +76,23 @@ func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) stri
 	leader := members[i]
 	beside := f.FullDisk.Free - reserve.Last
 	instead := beside + f.File
+	copies := room.Reported(members, false).Members[i].DiskHolds
 	switch packed := leader.Account.Packed; {
-	case f.FullDisk.ForState && packed <= beside && !room.Reported(members, false).Members[i].DiskHolds(packed):
-		return "on the disk of the leader, which has no room for the defragmentation that would shrink its file"
+	case f.FullDisk.ForState && packed <= beside && !copies(packed):
+		return "on the disk of the leader, which has no room for the defragmentation that would shrink its file. " +
+			"If you cannot, " + lessContent(leader, copies(leader.Account.PackedLater))
 	case f.FullDisk.ForState && packed <= beside:
 		return "shrink the leader's file with " +
 			cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
 	case packed <= instead:
 		return replace
-	case leader.Account.PackedLater <= instead && leader.Revision > leader.CompactRevision:
+	}
+	return lessContent(leader, leader.Account.PackedLater <= instead)
+}
+
+// lessContent returns the step that makes the content smaller. dataFits reports whether only history has to go.
+func lessContent(leader *schedulepb.Figures, dataFits bool) string {
+	if dataFits && leader.Revision > leader.CompactRevision {
 		return fmt.Sprintf("give up the history before revision %d with %s, and look at the status again",
 			leader.Revision, cmdline.Ctl("compaction", fmt.Sprint(leader.Revision)))
 	}
