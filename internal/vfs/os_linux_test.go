@@ -45,7 +45,7 @@ func TestRootUsesItsReservedBlocks(t *testing.T) {
 		{"another user", unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC, Bfree: 5096}, false, 0},
 		{"no reserved blocks", unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC, Bfree: 1100, Bavail: 100}, true, 100},
 		{"full, with bigalloc", unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC, Blocks: 5 << 20, Bfree: 65536}, true, 0},
-		{"another file system", unix.Statfs_t{Type: unix.BTRFS_SUPER_MAGIC, Bfree: 5096}, true, 0},
+		{"another file system", unix.Statfs_t{Type: unix.XFS_SUPER_MAGIC, Bfree: 5096}, true, 0},
 	} {
 		c.st.Blocks, c.st.Frsize = max(c.st.Blocks, 100_000), 4096
 		if got := availableBytes(&c.st, c.root) / 4096; got != c.blocks {
