@@ -20,7 +20,7 @@ func TestReserve(t *testing.T) {
 		{"pending writes come on top", Needs{Pending: 10 * mib}, 26, 30},
 		{"tombstones use free pages first", Needs{Tombstones: 30 * mib, Reusable: 20 * mib}, 26, 30},
 		{"a copy gives its space back", Needs{Others: 2, Temporary: 100 * mib}, 8, 10},
-		{"scattered pages", Needs{Reusable: 1000 * mib}, 8, 10},
+		{"scattered pages", Needs{Reusable: 1000 * mib}, 16, 20},
 		{"after a compaction", Needs{Others: 2, Reusable: 200 * mib, Fitting: 200 * mib}, 4, 5},
 		{"a compaction on Btrfs", Needs{Rewritten: 40 * mib}, 56, 70},
 		{"a large database on Btrfs", Needs{Rewritten: 8000 * mib}, 1040, 1300},
