@@ -299,13 +299,13 @@ func TestLastCheckpoint(t *testing.T) {
 	if c.reopen(); exists() {
 		t.Error("Close wrote a checkpoint for 9 changes")
 	}
-	c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) { return 5 << 20, nil }
+	c.cfg.Checkpoints.Shares = diskWith(5 << 20)
 	c.reopen()
 	c.put("a", "v")
 	if c.reopen(); exists() {
 		t.Error("Close wrote a checkpoint to a full disk")
 	}
-	c.cfg.Checkpoints.FreeBytes = nil
+	c.cfg.Checkpoints.Shares = nil
 	disk := vfs.NewFaulty(vfs.OS{})
 	c.cfg.Checkpoints.Files = disk
 	c.reopen()
@@ -323,11 +323,16 @@ func TestLastCheckpoint(t *testing.T) {
 	}
 }
 
+// diskWith returns Checkpoints.Shares for a disk with the given free space.
+func diskWith(free int64) func() reserve.Shares {
+	return func() reserve.Shares { return reserve.Divide(free, reserve.Needs{}) }
+}
+
 func TestCheckpointOnSmallDisk(t *testing.T) {
 	for free, fits := range map[int64]bool{20 << 20: true, reserve.Growth + 1000: false, 1 << 20: false} {
 		c := newCheckpointed(t)
 		c.cfg.Checkpoints.Always = true
-		c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) { return free, nil }
+		c.cfg.Checkpoints.Shares = diskWith(free)
 		c.reopen()
 		c.put(strings.Repeat("long", 500), "v")
 		c.reopen()
@@ -379,11 +384,11 @@ func TestChecksumsAreSavedAfterAStall(t *testing.T) {
 		c := newCheckpointed(t)
 		var stalls atomic.Int64
 		c.cfg.Checkpoints.Always = true
-		c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) {
+		c.cfg.Checkpoints.Shares = func() reserve.Shares {
 			if stalls.Add(-1) >= 0 {
 				time.Sleep(30 * time.Second)
 			}
-			return 1 << 40, nil
+			return reserve.Divide(1<<40, reserve.Needs{})
 		}
 		c.reopen()
 		for i, step := range []struct{ stalls, unread int64 }{{1, 0}, {0, 0}, {1, 0}, {1, 0}, {0, 1}} {

@@ -101,7 +101,7 @@ func initialMmapBytes(disk Disk, quotaBytes int64) int64 {
 func (s *Server) store() mvcc.Config {
 	c, o, disk, dir := s.cfg, s.observers, s.disk, s.dir
 	checkpoints := mvcc.Checkpoints{
-		Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free, Needs: s.space.Disk.Needs,
+		Path: dir.IndexCheckpoint(), Files: disk.Files(), Shares: s.space.Disk.DataShares,
 		LeastChanges: s.limits.CheckpointChanges, Interval: s.limits.CheckpointInterval, Always: !c.likeEtcd(),
 		InPlace: s.boot.InPlace,
 	}

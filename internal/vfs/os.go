@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
@@ -102,4 +103,19 @@ func retryInterrupted(fn func() error) error {
 			return err
 		}
 	}
+}
+
+// SizeOfFiles returns the size of the files below dir whose names count, or of all if counts is nil. It skips those
+// that it cannot read.
+func SizeOfFiles(dir string, counts func(name string) bool) (sum int64) {
+	dir += string(filepath.Separator) // it may be a link
+	_ = filepath.WalkDir(dir, func(_ string, f fs.DirEntry, err error) error {
+		if err == nil && !f.IsDir() && (counts == nil || counts(f.Name())) {
+			if info, err := f.Info(); err == nil {
+				sum += info.Size()
+			}
+		}
+		return nil
+	})
+	return sum
 }

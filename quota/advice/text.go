@@ -94,10 +94,8 @@ func (a Alarm) diskText() string {
 		return again
 	}
 	a.Situation = a.AtLimit()
-	r, lost := relief{compact: v.Step >= room.DropHistory}, a.Expired
-	if r.compact {
-		lost = a.Revision
-	}
+	r := relief{compact: v.Step >= room.DropHistory}
+	lost := a.lost(r)
 	var steps []string
 	if lost > 0 {
 		steps = append(steps, compaction(lost))

@@ -1,7 +1,6 @@
 package room
 
 import (
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
@@ -53,7 +52,7 @@ func (m Member) DiskHolds(copyBytes int64) bool {
 		// The step frees more pages, but may leave the others half empty.
 		free += m.Needs.Reusable + max(0, m.Packed[Defragment]-2*copyBytes)
 	}
-	return free >= backend.DiskForCopy(copyBytes)
+	return free >= reserve.ForCopy(copyBytes)
 }
 
 // DiskTakesWrites reports whether a full disk accepts writes again once the content has the given size.

@@ -144,7 +144,7 @@ func (n *prepared) fail(fsys vfs.FS, err error) {
 func (p *preparer) prepare() prepared {
 	path, bytes := filepath.Join(p.dir, "0"+tempSuffix), p.options.nextSegmentBytes(p.dir, 0)
 	// While the disk is full, the log asks for a segment at every sync. Allocating the rest of the disk each time would delay these syncs.
-	if p.options.freeBytes(p.dir) < bytes {
+	if p.options.shares(p.dir, 0).Free < bytes {
 		return prepared{err: fmt.Errorf("%s has less than %d KiB of free space: %w", p.dir, bytes>>10, syscall.ENOSPC)}
 	}
 	f, err := p.fs.Create(path)

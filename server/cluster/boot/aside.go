@@ -99,7 +99,7 @@ func (d Dir) dropAside(disk Disk) error {
 			if err != nil {
 				return err
 			}
-			if len(old)-i > keepAside || free < sizeOf(old[len(old)-1]) {
+			if len(old)-i > keepAside || free < vfs.SizeOfFiles(old[len(old)-1], nil) {
 				errs = append(errs, os.RemoveAll(dir))
 			}
 		}
@@ -163,17 +163,4 @@ func (d Dir) checkNothingAside() error {
 func isAside(name string) bool {
 	_, err := time.Parse(asidePrefix+"-"+asideTime, name)
 	return err == nil
-}
-
-// sizeOf returns the size of all files in a directory.
-func sizeOf(dir string) (bytes int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // a file that cannot be read does not count
-		if err == nil && !d.IsDir() {
-			if info, err := d.Info(); err == nil {
-				bytes += info.Size()
-			}
-		}
-		return nil
-	})
-	return bytes
 }

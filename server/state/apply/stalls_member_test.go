@@ -82,7 +82,6 @@ func (m *stallingMember) stallingCompactions(d *dice) mvcc.Config {
 		OnCompactionPiece: func(mvcc.CompactionProgress) { d.stall(10, 20*time.Millisecond) },
 		Checkpoints: mvcc.Checkpoints{
 			Path: filepath.Join(m.dir, "index"), LeastChanges: 1, Interval: 5 * time.Millisecond,
-			FreeBytes: func(string) (int64, error) { return 1 << 40, nil },
 		},
 	}
 }
