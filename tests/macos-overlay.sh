@@ -44,7 +44,7 @@ edit net/sock_posix.go 's|^//go:build (.*)|//go:build !linux \&\& (\1)|'
 files() {
   local each='{{$.Dir}}/{{println .}}{{end}}'
   GOOS=$1 go list -find -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... |
-    grep -Ev '/internal/vfs/(os|punch)_(linux|darwin)\.go$' | sort
+    grep -Ev '/internal/vfs/((os|punch)_(linux|darwin)|space_(linux|other))\.go$' | sort
 }
 files linux >"$out/linux"
 files darwin >"$out/darwin"
