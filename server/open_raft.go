@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/api/observers"
@@ -34,7 +36,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 	s.transport, err = transport.New(transport.Config{
 		ID: s.id, ClusterID: s.clusterID, PeerURLs: s.cfg.PeerURLs(),
 		Version: cmp.Or(opts.Release, Version), EtcdVersion: APIVersion,
-		Greeted: s.selfCheck.Greeted, Excludes: s.selfCheck.Excludes,
+		Greeted: s.greeted, Excludes: s.selfCheck.Excludes, Machine: quota.Machine(),
 		Lineage: s.selfCheck.Lineage, OtherLineage: s.selfCheck.OtherLineage,
 		Downgrading: func() bool { return s.replica.Cluster.Downgrade().Enabled },
 		Correct:     boot.CorrectMembers,
@@ -113,6 +115,11 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 	}
 	s.node, err = raftnode.Start(cfg)
 	return err
+}
+
+func (s *Server) greeted(hello *peerpb.Hello) {
+	s.selfCheck.Greeted(hello.From, hello.Version)
+	s.neighbors.Greeted(hello.From, hello.Machine)
 }
 
 // raftTransport returns the transport that raft uses. It is t, wrapped as the options Sent and Transport require.

@@ -55,17 +55,25 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		return err
 	}
 	s.room.Follow(s.replica.Schedule, o.Backend)
-	owed := func() reserve.Needs {
-		others := max(0, len(s.replica.Cluster.Members())-1)
-		return reserve.Needs{Others: int64(others), Tombstones: s.replica.Store.TombstoneBytes()}
-	}
-	s.space.Disk.Open(o.Backend, owed, s.replica.Alarms.Raised(nospace.Alarm(s.id)))
+	s.space.Disk.Open(o.Backend, s.owed, s.replica.Alarms.Raised(nospace.Alarm(s.id)))
 	s.snapFiles = snapfiles.Keeper{
 		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster,
 		Images: s.images, Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
 		InPlace: s.boot.InPlace,
 	}
 	return nil
+}
+
+// owed returns the needs for disk space that the database does not know.
+func (s *Server) owed() reserve.Needs {
+	members := s.replica.Cluster.Members()
+	n := reserve.Needs{Others: int64(max(0, len(members)-1)), Tombstones: s.replica.Store.TombstoneBytes()}
+	for _, m := range members {
+		if s.neighbors.Has(m.ID) {
+			n.Neighbors++
+		}
+	}
+	return n
 }
 
 func (c settings) database(disk Disk, quota func() int64, o *observers.Set) backend.Config {

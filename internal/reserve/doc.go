@@ -8,9 +8,7 @@
 //	the writes in flight              8 MiB, and 16 MiB for each other member
 //	the WAL up to its next release    4 MiB
 //	one compaction                    4 MiB
-//	a tombstone for every key         see [Tombstone]; as much for each other member, up to 1 GiB
-//
-// The other members count because a member cannot tell whether they use the same disk.
+//	a tombstone for every key         see [Tombstone]; as much for each other member on this machine
 //
 // So whatever was accepted can be deleted and compacted, although no alarm stops a deletion or the end of a lease. Free
 // pages in the database file lower the reserve, which is how a compaction ends an alarm.
@@ -24,7 +22,7 @@
 //
 // # An example
 //
-// One of three members has 264 MiB free, and keys whose tombstones would take 8 MiB. Its reserve is 72 MiB, and
+// One of three machines has 264 MiB free, and keys whose tombstones would take 24 MiB. Its reserve is 72 MiB, and
 // 192 MiB are spare. A new segment of its WAL gets 4 MiB, and at most 16 MiB of entries wait for their commit.
 //
 // # Copies

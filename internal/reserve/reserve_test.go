@@ -16,7 +16,8 @@ func TestReserve(t *testing.T) {
 		reserve, resume int64 // in MiB
 	}{
 		{"a lone member", Needs{}, 16, 20},
-		{"the example", Needs{Others: 2, Tombstones: 8 * mib}, 72, 76},
+		{"the example", Needs{Others: 2, Tombstones: 24 * mib}, 72, 76},
+		{"all on one machine", Needs{Others: 2, Neighbors: 2, Tombstones: 24 * mib}, 120, 124},
 		{"pending writes come on top", Needs{Pending: 10 * mib}, 26, 30},
 		{"tombstones use free pages first", Needs{Tombstones: 30 * mib, Reusable: 20 * mib}, 26, 30},
 		{"a copy gives its space back", Needs{Others: 2, Temporary: 100 * mib}, 8, 10},
@@ -41,6 +42,7 @@ func draws(check func(free int64, n Needs)) {
 			Others: rng.Int64N(7), Tombstones: amount(), Pending: amount(), Rewritten: amount(), Reusable: amount(),
 			Temporary: amount(),
 		}
+		n.Neighbors = rng.Int64N(n.Others + 1)
 		n.Fitting = rng.Int64N(n.Reusable + 1)
 		check(amount()+amount(), n)
 	}
@@ -69,7 +71,7 @@ func TestSharesAddUp(t *testing.T) {
 			t.Fatalf("%+v: the shares take %d bytes: %+v", n, taken, s)
 		}
 		owed := Growth + n.Others*Growth + n.Tombstones + n.Pending + min(n.Rewritten, 1<<30)
-		owed += min(n.Others*max(0, n.Tombstones-n.Reusable), 1<<30) // the others may share the disk
+		owed += n.Neighbors * max(0, n.Tombstones-n.Reusable)
 		if s.Reserve < log || s.Reserve+n.Reusable+n.Temporary < owed {
 			t.Fatalf("%+v: the member owes %d bytes: %+v", n, owed, s)
 		}
@@ -93,17 +95,12 @@ func TestDeletionsLeaveTheSpareSpace(t *testing.T) {
 	})
 }
 
-// The manual promises that a quarter of a disk fits. If it consists of keys without values, a cluster needs 1 GiB more.
+// The manual promises that a quarter of the smallest disk fits, even if it consists of keys without values.
 func TestSmallestDiskHoldsAQuarter(t *testing.T) {
 	const content = LeastDisk / 4
-	for _, s := range []Shares{
-		Divide(LeastDisk-content, Needs{Tombstones: content}),
-		Divide(LeastDisk-content, Needs{Others: 4, Tombstones: content / 5}),
-		Divide(LeastDisk-content+1<<30, Needs{Others: 6, Tombstones: content}),
-	} {
-		if s.Low || s.Spare < 2*s.Unrecorded {
-			t.Errorf("%+v", s)
-		}
+	s := Divide(LeastDisk-content, Needs{Others: 4, Tombstones: content})
+	if s.Low || s.Spare < 2*s.Unrecorded {
+		t.Errorf("%+v", s)
 	}
 }
 

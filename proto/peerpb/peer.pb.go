@@ -269,7 +269,9 @@ type Hello struct {
 	LogTerm uint64 `protobuf:"varint,5,opt,name=log_term,json=logTerm,proto3" json:"log_term,omitempty"`
 	// The index of the last entry in the receiver's log when the receiver last published itself, as known to the sender;
 	// 0 if unknown. If the receiver's log is shorter, it has lost entries that it had acknowledged.
-	LogIndex      uint64 `protobuf:"varint,6,opt,name=log_index,json=logIndex,proto3" json:"log_index,omitempty"`
+	LogIndex uint64 `protobuf:"varint,6,opt,name=log_index,json=logIndex,proto3" json:"log_index,omitempty"`
+	// Identifies the machine of the sender; 0 if unknown. Members on one machine may share a disk.
+	Machine       uint64 `protobuf:"fixed64,7,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -342,6 +344,13 @@ func (x *Hello) GetLogTerm() uint64 {
 func (x *Hello) GetLogIndex() uint64 {
 	if x != nil {
 		return x.LogIndex
+	}
+	return 0
+}
+
+func (x *Hello) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
 	}
 	return 0
 }
@@ -1004,7 +1013,7 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"replicated\"~\n" +
 	"\x10ScheduleResponse\x124\n" +
 	"\bschedule\x18\x01 \x01(\v2\x18.upkeep.schedulepb.StateR\bschedule\x124\n" +
-	"\amembers\x18\x02 \x03(\v2\x1a.upkeep.schedulepb.FiguresR\amembers\"\x9c\x01\n" +
+	"\amembers\x18\x02 \x03(\v2\x1a.upkeep.schedulepb.FiguresR\amembers\"\xb6\x01\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x12\n" +
@@ -1012,7 +1021,8 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x19\n" +
 	"\blog_term\x18\x05 \x01(\x04R\alogTerm\x12\x1b\n" +
-	"\tlog_index\x18\x06 \x01(\x04R\blogIndex\"S\n" +
+	"\tlog_index\x18\x06 \x01(\x04R\blogIndex\x12\x18\n" +
+	"\amachine\x18\a \x01(\x06R\amachine\"S\n" +
 	"\tRaftBatch\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x1a\n" +
 	"\bmessages\x18\x02 \x03(\fR\bmessages\"\f\n" +

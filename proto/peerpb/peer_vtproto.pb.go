@@ -297,6 +297,12 @@ func (m *Hello) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Machine != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Machine))
+		i--
+		dAtA[i] = 0x39
+	}
 	if m.LogIndex != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LogIndex))
 		i--
@@ -1044,6 +1050,9 @@ func (m *Hello) SizeVT() (n int) {
 	}
 	if m.LogIndex != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.LogIndex))
+	}
+	if m.Machine != 0 {
+		n += 9
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1877,6 +1886,16 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 7:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Machine", wireType)
+			}
+			m.Machine = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Machine = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -16,7 +16,7 @@ func (m *Member) SetDisk(free int64, full *schedulepb.FullDisk) {
 	if free != reserve.Unknown {
 		// A file that has grown has no free pages. What a compaction rewrites does not count, because it would make the
 		// limit fall with each write.
-		grown := reserve.Needs{Others: m.Needs.Others, Tombstones: m.Needs.Tombstones}
+		grown := reserve.Needs{Others: m.Needs.Others, Neighbors: m.Needs.Neighbors, Tombstones: m.Needs.Tombstones}
 		m.Disk = max(m.File-m.Needs.Holes+reserve.Divide(free, grown).Spare, leastDisk)
 	}
 	if full != nil && free >= full.Needed { // it is the disk of the log, so no step helps
@@ -67,7 +67,7 @@ func (m Member) DiskTakesWrites(content int64) bool {
 		return int64(float64(need) * float64(content) / float64(max(of, content, 1)))
 	}
 	return free >= reserve.Divide(free, reserve.Needs{
-		Others: m.Needs.Others, Reusable: freed, Fitting: freed,
+		Others: m.Needs.Others, Neighbors: m.Needs.Neighbors, Reusable: freed, Fitting: freed,
 		Tombstones: left(m.Needs.Tombstones, m.Packed[DeleteKeys]),
 		Rewritten:  left(m.Needs.Rewritten, m.Packed[Defragment]),
 	}).Resume

@@ -37,7 +37,7 @@ func FreeOf(f *schedulepb.Figures) int64 { return reserve.Measured(f.DiskFree, n
 func NeedsOf(f *schedulepb.Figures) reserve.Needs {
 	n := f.DiskNeeds
 	return reserve.Needs{
-		Others: n.GetOthers(), Tombstones: n.GetTombstones(), Rewritten: n.GetRewritten(),
+		Others: n.GetOthers(), Neighbors: n.GetNeighbors(), Tombstones: n.GetTombstones(), Rewritten: n.GetRewritten(),
 		Reusable: n.GetReusable(), MakesHoles: n.GetMakesHoles(), Holes: n.GetHoles(),
 	}
 }

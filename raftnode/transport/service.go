@@ -101,7 +101,7 @@ func (s *service) greet(hello *peerpb.Hello) error {
 		return err
 	}
 	if greeted := s.transport.config.Greeted; greeted != nil {
-		greeted(hello.From, hello.Version)
+		greeted(hello)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func reportDisks(f *schedulepb.Figures, disks *quota.Disks, forState int64) {
 	}
 	n := disks.Needs
 	f.DiskNeeds = &schedulepb.DiskNeeds{
-		Others: n.Others, Tombstones: n.Tombstones, Rewritten: n.Rewritten,
+		Others: n.Others, Neighbors: n.Neighbors, Tombstones: n.Tombstones, Rewritten: n.Rewritten,
 		Reusable: n.Reusable, MakesHoles: n.MakesHoles, Holes: n.Holes,
 	}
 	f.FullDisk = fullDisk(disks, forState)
