@@ -287,7 +287,6 @@ func TestSmallDisk(t *testing.T) {
 			return strings.Contains(status.out, "/disk/data/")
 		})
 		status.says(t, 0, `NOSPACE is raised for m0`, `nearly\s+full`)
-		check(t, os.Remove(filler))
 		wait.Until(t, "the end of a task that the kill would interrupt", func() bool {
 			out := m.Output()
 			return strings.Count(out, "maintenance task started") == strings.Count(out, "maintenance task ended")
@@ -302,7 +301,8 @@ func TestSmallDisk(t *testing.T) {
 		check(t, err)
 		_, err = client.Delete(t.Context(), "k0000")
 		check(t, err)
-		takesWrites(t, client)
+		takesWrites(t, client) // with the filler, only the recovery can end the alarm, and not the restart
+		check(t, os.Remove(filler))
 	}
 	noPanic(t, m.Output())
 }
