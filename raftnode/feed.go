@@ -99,6 +99,8 @@ type feeds struct {
 	to map[uint64]*feed
 	// rejections contains the latest rejection by each member. It is cleared when the role or the term changes.
 	rejections map[uint64]rejection
+	// tookOver is the commit index at which this member became the leader.
+	tookOver uint64
 }
 
 // catchUp sends a member the entries or the state that it lacks. m is the MsgSnap with which raft requests this. If the member's log ends
@@ -136,8 +138,11 @@ func (s *feeds) lastCommon(id uint64) (index uint64, known bool) {
 	if index > 0 {
 		return index, true
 	}
-	r, known := s.rejections[id]
-	return r.hint, known && r.feeds < maxRejections
+	r, hasRejected := s.rejections[id]
+	if !hasRejected { // it has been away for the whole term, perhaps as the last leader
+		return s.tookOver, true
+	}
+	return r.hint, r.feeds < maxRejections
 }
 
 // forget removes f, and reports whether f was still the current feed to its member.

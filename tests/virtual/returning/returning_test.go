@@ -235,3 +235,23 @@ func TestReturn(t *testing.T) {
 		})
 	}
 }
+
+// The next leader has never heard from a crashed one, so it must guess where their logs agree.
+func TestFormerLeaderGetsTheLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
+	virtual.Test(t, func(t *testing.T) {
+		s := begin(t, 3)
+		s.stopWriter()
+		former := s.Leader()
+		former.Kill()
+		s.write(40 << 20) // more than a leader keeps in memory
+		time.Sleep(2 * time.Second)
+		former.Launch()
+		s.waitServing(time.Minute, former)
+		if n := s.stateTransfers(); n > 0 {
+			t.Errorf("%d state transfers were started; the log should have been enough", n)
+		}
+	})
+}
