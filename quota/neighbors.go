@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Machine identifies the machine of this process. All containers on a Linux machine have the same ID, although their
-// host names differ.
+// Machine identifies the machine of this process. Ordinary containers on one Linux machine have the same ID, although
+// their host names differ.
 var Machine = sync.OnceValue(func() uint64 {
 	if id, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
 		return xxhash.Sum64(id)
@@ -18,7 +18,7 @@ var Machine = sync.OnceValue(func() uint64 {
 })
 
 // Neighbors has the members that run on this machine, and so may use the same disk. A member counts from its first
-// hello on, also while it is down. The zero value has none.
+// hello to this process on, also while it is down. The zero value has none.
 type Neighbors struct{ ids sync.Map }
 
 // Greeted records the machine in the hello of a member.

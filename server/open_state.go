@@ -69,7 +69,7 @@ func (s *Server) owed() reserve.Needs {
 	members := s.replica.Cluster.Members()
 	n := reserve.Needs{Others: int64(max(0, len(members)-1)), Tombstones: s.replica.Store.TombstoneBytes()}
 	for _, m := range members {
-		if s.neighbors.Has(m.ID) {
+		if m.ID != s.id && s.neighbors.Has(m.ID) {
 			n.Neighbors++
 		}
 	}
