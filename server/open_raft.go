@@ -134,7 +134,7 @@ func (o Options) raftTransport(t raftnode.Transport) raftnode.Transport {
 }
 
 // checkImage checks the pages of a database from another member. The sender has checked the changes, unless it runs
-// etcd or an earlier release.
+// etcd.
 func (s *Server) checkImage(ctx context.Context, path string) error {
 	if err := s.replica.Backend.CheckReceived(ctx, path); err != nil {
 		return fmt.Errorf("the received database cannot be used: %w", err)
