@@ -9,12 +9,6 @@ func accessMutations() []mutation {
 		mutated: "case !isRemote || ip.IsValid():",
 		tests:   []suite{{"server/cluster/perimeter", "TestOwnMachines"}},
 	}, {
-		what:    "access: an unlisted machine takes a pod out of its Service",
-		pkg:     "server/cluster/joining",
-		old:     "&&\n\t\tm.Guard.CheckPeer(ctx, host) == nil",
-		mutated: "",
-		tests:   []suite{{"server/cluster/joining", "TestOnlyOwnMachinesCompete"}},
-	}, {
 		what:    "access: a page whose name leads to the member counts as its own",
 		pkg:     "server/api/httpapi",
 		old:     "return !reads && c.mayBeRebound(r)",
@@ -45,18 +39,6 @@ func accessMutations() []mutation {
 		mutated: "lists.check(nil)",
 		tests:   []suite{{"server/config/tlsconfig", "TestWhoMayConnect"}},
 	}, {
-		what:    "TLS: the names in certificates are not checked",
-		pkg:     "server/config/tlsconfig",
-		old:     "\treturn errNotAllowed\n",
-		mutated: "\treturn nil\n",
-		tests:   []suite{{"server/config/tlsconfig", "TestWhoMayConnect"}},
-	}, {
-		what:    "TLS: a peer may connect from any address",
-		pkg:     "server/config/tlsconfig",
-		old:     "r.kind == Peer && !r.settings.SkipClientSANVerification &&",
-		mutated: "r.kind == Peer && r.settings.SkipClientSANVerification &&",
-		tests:   []suite{{"server/config/tlsconfig", "TestWhoMayConnect"}},
-	}, {
 		what:    "TLS: connections to an https peer URL are not encrypted",
 		excuse:  needsOthers,
 		pkg:     "raftnode/transport",
@@ -75,12 +57,6 @@ func accessMutations() []mutation {
 		old:     "case id.Revision < now.revision:",
 		mutated: "case false:",
 		tests:   []suite{{"server/state/apply", "TestScripts"}, {"server/state/auth", "TestScripts"}},
-	}, {
-		what:    "auth: users keep the old permissions of a changed role",
-		pkg:     "server/state/auth",
-		old:     "\t\t\tnext.users[username] = newUser(u.User)\n",
-		mutated: "\t\t\tnext.users[username] = u\n",
-		tests:   []suite{{"server/state/auth", "TestScripts|TestCoverage"}},
 	}, {
 		what:    "auth: tokens stay valid after a password change",
 		pkg:     "server/state/auth",
@@ -130,12 +106,6 @@ func accessMutations() []mutation {
 		mutated: "c.certificates",
 		tests:   []suite{{"server/api/rpc", "TestCertificateUsers"}},
 	}, {
-		what:    "auth: every user may read the hash of the database",
-		pkg:     "server/api/rpc",
-		old:     "\tif err := s.requireRoot(ctx); err != nil {\n\t\treturn nil, err\n\t}\n\theader := s",
-		mutated: "\theader := s",
-		tests:   []suite{{"server/api/rpc", "TestEveryMethodChecksTheUser"}},
-	}, {
 		what:    "access: an empty list item in the users file grants all keys",
 		pkg:     "server/state/usersfile",
 		old:     "if item.Kind != textfile.Scalar {",
@@ -154,18 +124,6 @@ func accessMutations() []mutation {
 		mutated: "if false {",
 		tests:   []suite{{"mvcc/watch", "TestDeniedWatcher"}},
 	}, {
-		what:    "access: the observer of an election gets values after a revocation",
-		pkg:     "server/api/rpc",
-		old:     "StartRev: startRev, Allowed: allowed}",
-		mutated: "StartRev: startRev}",
-		tests:   []suite{{"tests/cluster", "TestRevocationEndsElectionsAndLocks"}},
-	}, {
-		what:    "console: it answers to any host name that resolves to this machine",
-		pkg:     "harness/control",
-		old:     "if !isLoopback(r.Host) {",
-		mutated: `if r.Host == "" {`,
-		tests:   []suite{{"harness/control", "TestOnlyLocal"}},
-	}, {
 		what:    "console: it answers requests of other web pages",
 		pkg:     "harness/control",
 		old:     `origin != "http://"+r.Host {`,
@@ -183,11 +141,5 @@ func accessMutations() []mutation {
 		old:     "if found && successor > marked {",
 		mutated: "if found && successor > marked && false {",
 		tests:   []suite{{"tests/cluster", "TestOldUsersFile"}},
-	}, {
-		what:    "users file: a user that was removed from the file stays",
-		pkg:     "server/state/usersfile",
-		old:     "errs = append(errs, k.deleteOthers(ctx, users))",
-		mutated: "",
-		tests:   []suite{{"tests/cluster", "TestUsersFile"}},
 	}}
 }

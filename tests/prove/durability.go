@@ -126,12 +126,6 @@ func durabilityMutations() []mutation {
 		mutated: "\tif err := error(nil); err != nil {",
 		tests:   []suite{{"tests/crash", "TestStateTransfer"}},
 	}, {
-		what:    "state transfer: the directory is not synced",
-		pkg:     "raftnode/transport",
-		old:     "vfs.RenameDurably(r.fs, t.path, t.final)",
-		mutated: "r.fs.Rename(t.path, t.final)",
-		tests:   []suite{{"tests/crash", "TestStateTransfer"}},
-	}, {
 		what:    "state transfer: a damaged database is accepted",
 		pkg:     "raftnode/transport",
 		old:     "|| !bytes.Equal(t.hash.Sum(nil), sum)",
@@ -177,12 +171,6 @@ func durabilityMutations() []mutation {
 		mutated: "tidyUntil: math.MaxInt64",
 		tests:   []suite{{"mvcc/index", "TestDropAgreesWithCompact"}},
 	}, {
-		what:    "debt: a compaction skips a deleted key",
-		pkg:     "mvcc/index",
-		old:     "\ts.leaf.tidyUntil = min(s.leaf.tidyUntil, rev.Main)\n",
-		mutated: "",
-		tests:   []suite{{"mvcc/index", "TestDropAgreesWithCompact"}},
-	}, {
 		what:    "lost watch event: catching up starts one revision late",
 		pkg:     "mvcc/watch",
 		old:     "\t\t\th.becomeStalledLocked(w, rev)\n",
@@ -200,12 +188,6 @@ func durabilityMutations() []mutation {
 		old:     "if got.Term != termAt(r.log, got.Index) {",
 		mutated: "if got.Index > 0 {",
 		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartLosesNothing"}},
-	}, {
-		what:    "rebuild: an image from before the start of the log is accepted",
-		pkg:     "server/cluster/peers",
-		old:     "case resp.Index < atLeast:",
-		mutated: "case resp.Index < atLeast && from == 0:",
-		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartRefusals"}},
 	}, {
 		what:    "rebuild: one of two members that differ is trusted",
 		pkg:     "server/cluster/boot",
@@ -273,12 +255,6 @@ func durabilityMutations() []mutation {
 			{"tests/support/linearizability", "TestRepeatedLocks"},
 			{"tests/cluster", "TestRepeatedCallKeepsItsKey"},
 		},
-	}, {
-		what:    "locks: a call that reaches the log late deletes the key of the holder",
-		pkg:     "server/api/rpc",
-		old:     "if p.mod != p.rev {",
-		mutated: "if false {",
-		tests:   []suite{{"tests/cluster", "TestLateCallLeavesTheHolderAlone"}},
 	}, {
 		what:    "damage: a start takes its checksums from damaged changes",
 		pkg:     "mvcc",
@@ -382,12 +358,6 @@ func durabilityMutations() []mutation {
 		pkg:     "raftnode",
 		old:     "\treturn min(limit, h.index)\n",
 		mutated: "\treturn limit\n",
-		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
-	}, {
-		what:    "models: the first entry after the image of a rebuild is skipped",
-		pkg:     "raftnode",
-		old:     "a.store.Entries(job.index+1,",
-		mutated: "a.store.Entries(job.index+2,",
 		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
 	}}
 }

@@ -25,9 +25,9 @@
 // The exit status is 1 if no test catches a mutation. It is 2 if a mutation does not apply because the source code has
 // changed; the mutation must then be updated.
 //
-// Mutations quote the source code, so each one is a cost to those who change it. There are at most 175: the known bugs,
-// faults of durability, identity, access and space, and one for each promise of the five parts in the README. To add a
-// mutation, remove one that proves less.
+// Mutations quote the source code, so each one is a cost to those who change it, and their number is limited. They are
+// the known bugs, faults of durability, identity, access and space, and one for each promise of the five parts in the
+// README.
 package main
 
 import (
@@ -49,6 +49,8 @@ import (
 	"time"
 )
 
+const maxMutations = 175
+
 func main() {
 	only := flag.String("only", "", "run only the mutations whose description matches this regular expression")
 	fit := flag.Bool("fit", false, "only check that the mutations fit the source code")
@@ -64,7 +66,11 @@ func main() {
 	if err != nil {
 		fail(fmt.Errorf("-only: %w", err))
 	}
-	chosen := slices.DeleteFunc(mutations(), func(m mutation) bool {
+	all := mutations()
+	if *fit && len(all) > maxMutations {
+		fail(fmt.Errorf("there are %d mutations, of at most %d; remove one that proves less", len(all), maxMutations))
+	}
+	chosen := slices.DeleteFunc(all, func(m mutation) bool {
 		return !pattern.MatchString(m.name()) || *simulation && !m.isForSimulation()
 	})
 	if chosen = everyNth(chosen, *every); *size > 0 {

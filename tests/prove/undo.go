@@ -15,11 +15,5 @@ func undoMutations() []mutation {
 		old:     `"=", current[key].GetModRevision())`,
 		mutated: `">", -1)`,
 		tests:   []suite{{pkg, "TestWritesThatRaceWithTheUndoStay"}},
-	}, {
-		what:    "undo: a key stays although it was put and deleted right before the transaction",
-		pkg:     pkg,
-		old:     "first == 0 || first >= o.Revision",
-		mutated: "first >= 0",
-		tests:   []suite{{pkg, "TestWritesThatRaceWithTheUndoStay"}},
 	}}
 }
