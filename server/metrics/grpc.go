@@ -53,6 +53,10 @@ func (g *grpcMetrics) register(r registrar, extensive bool) {
 	g.clientRequests = r.counters("etcd_server_client_requests_total", "Calls by the version of the client.", "type", "client_api_version")
 }
 
+func (g *grpcMetrics) tables() []*counterTable {
+	return []*counterTable{g.handled, g.msgReceived, g.msgSent, g.started}
+}
+
 // DeclareMethod lets the metrics of a method appear with the value 0 before its first call. kind is "unary", "client_stream",
 // "server_stream" or "bidi_stream". DeclareMethod must be called before the first scrape.
 func (g *grpcMetrics) DeclareMethod(kind, service, name string) {

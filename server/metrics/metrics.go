@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,12 +17,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
 )
 
 // Metrics contains all metrics of one server. Its methods are safe for concurrent use.
 type Metrics struct {
 	registry *prometheus.Registry
 	member   atomic.Pointer[string] // ID of this member in hexadecimal, for the label Local
+	texts    sync.Pool              // of *[]byte, for writeTables
 
 	serverMetrics
 	networkMetrics
@@ -58,7 +61,18 @@ func New(registry *prometheus.Registry, extensive bool) *Metrics {
 func (m *Metrics) Handler() http.Handler {
 	options := promhttp.HandlerOpts{Registry: m.registry, ErrorHandling: promhttp.ContinueOnError}
 	options.DisableCompression = true // its level of gzip would take almost half of the time of a scrape
-	plain := promhttp.HandlerFor(prometheus.GathererFunc(m.gather), options)
+	whole := promhttp.HandlerFor(prometheus.GathererFunc(m.gather), options)
+	withoutTables := promhttp.HandlerFor(m.registry, options)
+	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		m.declare.Do(m.createDeclared)
+		format := expfmt.NegotiateAccept(r.Header, expfmt.DefaultAcceptedFormats()...)
+		if format.FormatType() != expfmt.TypeTextPlain || r.URL.RawQuery != "" { // a query may select families
+			whole.ServeHTTP(w, r)
+			return
+		}
+		withoutTables.ServeHTTP(w, r)
+		m.writeTables(w)
+	})
 	compress, err := gzhttp.NewWrapper(gzhttp.EnableZstd(false), gzhttp.CompressionLevel(gzip.BestSpeed))
 	if err != nil {
 		panic("metrics: " + err.Error()) // the options are constant
@@ -66,10 +80,24 @@ func (m *Metrics) Handler() http.Handler {
 	return compress(promhttp.InstrumentMetricHandler(m.registry, plain))
 }
 
+// writeTables writes the tables in the text format, which allows families in any order.
+func (m *Metrics) writeTables(w http.ResponseWriter) {
+	text, ok := m.texts.Get().(*[]byte)
+	if !ok {
+		text = new([]byte)
+	}
+	defer m.texts.Put(text)
+	*text = (*text)[:0]
+	for _, table := range m.tables() {
+		*text = table.appendText(*text)
+	}
+	_, _ = w.Write(*text) // an error means that the client has disconnected
+}
+
 func (m *Metrics) gather() ([]*dto.MetricFamily, error) {
 	m.declare.Do(m.createDeclared)
 	families, err := m.registry.Gather()
-	for _, table := range []*counterTable{m.started, m.handled, m.msgReceived, m.msgSent} {
+	for _, table := range m.tables() {
 		families = table.appendTo(families)
 	}
 	slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })

@@ -1,26 +1,32 @@
 package metrics
 
 import (
+	"bytes"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
 )
 
 // counterTable is a family with so many counters that their values bypass the registry. At each scrape, it would
-// validate and sort all their labels again, which takes longer than sending them. A table stays sorted instead.
+// validate and sort all their labels again, which takes longer than sending them. A table stays sorted instead,
+// and keeps the text of its labels.
 type counterTable struct {
 	name, help string
 	counters   *prometheus.CounterVec
 
-	mu   sync.Mutex // guards rows
+	mu   sync.Mutex // guards rows and head
 	rows []counterRow
+	head []byte // the comments before the first row in the text format; set together with the start of a row
 }
 
 type counterRow struct {
 	labels  []string
 	counter prometheus.Counter
+	start   []byte // the line in the text format, up to the value; nil until it is first needed
 }
 
 func (r registrar) counterTable(name, help string, labels ...string) *counterTable {
@@ -46,7 +52,7 @@ func (t *counterTable) with(labels ...string) prometheus.Counter {
 		return slices.Compare(r.labels, labels)
 	})
 	if !found {
-		t.rows = slices.Insert(t.rows, i, counterRow{labels, t.counters.WithLabelValues(labels...)})
+		t.rows = slices.Insert(t.rows, i, counterRow{labels: labels, counter: t.counters.WithLabelValues(labels...)})
 	}
 	return t.rows[i].counter
 }
@@ -63,6 +69,37 @@ func (t *counterTable) appendTo(families []*dto.MetricFamily) []*dto.MetricFamil
 		metrics[i] = &values[i]
 		_ = row.counter.Write(metrics[i]) // fails only for an unknown type of metric
 	}
-	kind := dto.MetricType_COUNTER
-	return append(families, &dto.MetricFamily{Name: &t.name, Help: &t.help, Type: &kind, Metric: metrics})
+	return append(families, t.family(metrics...))
+}
+
+func (t *counterTable) family(metrics ...*dto.Metric) *dto.MetricFamily {
+	return &dto.MetricFamily{Name: &t.name, Help: &t.help, Type: dto.MetricType_COUNTER.Enum(), Metric: metrics}
+}
+
+// appendText appends the same text as expfmt would write for the family of appendTo.
+func (t *counterTable) appendText(text []byte) []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var value dto.Metric
+	for i := range t.rows {
+		row := &t.rows[i]
+		_ = row.counter.Write(&value) // fails only for an unknown type of metric
+		if row.start == nil {
+			t.head, row.start = textBefore(t.family(&value))
+		}
+		if i == 0 {
+			text = append(text, t.head...)
+		}
+		text = append(strconv.AppendFloat(append(text, row.start...), value.Counter.GetValue(), 'g', -1, 64), '\n')
+	}
+	return text
+}
+
+// textBefore returns the text of a family with one counter: its comments, and the line of the counter up to the value.
+func textBefore(family *dto.MetricFamily) (comments, start []byte) {
+	var out bytes.Buffer
+	_, _ = expfmt.MetricFamilyToText(&out, family) // fails only for a family without a name or a counter
+	text := out.Bytes()[:bytes.LastIndexByte(out.Bytes(), ' ')+1]
+	line := bytes.LastIndexByte(text, '\n') + 1
+	return text[:line], bytes.Clone(text[line:])
 }
