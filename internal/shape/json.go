@@ -1,5 +1,7 @@
 package shape
 
+import "bytes"
+
 // JSON checks a sequence of JSON messages while it arrives. The limits apply to each message. Invalid JSON is left to the decoder, which
 // stops at the first mistake.
 type JSON struct {
@@ -13,12 +15,18 @@ type JSON struct {
 
 // Check continues with the next part of the text. It returns ErrDepth or ErrElements if the current message exceeds a limit.
 func (j *JSON) Check(text []byte) error {
-	for _, b := range text {
+	for len(text) > 0 {
+		b := text[0]
+		if j.inString && !j.escaped && b != '"' {
+			text = j.skipString(text)
+			continue
+		}
+		text = text[1:]
 		switch {
 		case j.escaped:
 			j.escaped = false
 		case j.inString:
-			j.inString, j.escaped = b != '"', b == '\\'
+			j.inString = false
 		case b > ' ':
 			if j.add(b); j.elements > j.Elements {
 				return ErrElements
@@ -29,6 +37,17 @@ func (j *JSON) Check(text []byte) error {
 		}
 	}
 	return nil
+}
+
+// skipString skips the characters of a string up to the next quote, and returns the rest of the text.
+func (j *JSON) skipString(text []byte) []byte {
+	end := bytes.IndexByte(text, '"')
+	if end < 0 {
+		end = len(text)
+	}
+	backslashes := end - len(bytes.TrimRight(text[:end], `\`))
+	j.escaped = backslashes%2 == 1
+	return text[end:]
 }
 
 // add handles a character that is neither a space nor within a string.

@@ -40,14 +40,18 @@ func TestJSON(t *testing.T) {
 		`{"a":[1,2],"c":["x",{}]}`:                     ErrElements,
 		`{"a":"\"[[[[[,,,,","b\\":[1]}`:                nil,
 		`{"a\\":[1,2,3,4]}`:                            ErrElements,
+		`{"a":"\\\"[[[[[","\n":"x\\\\"}`:               nil,
+		`{"a\n\\\\":[1,2,3,4]}`:                        ErrElements,
 		strings.Repeat(`{"a":[1,2,3]} `, 3) + `}],,,,`: nil,
 	} {
-		j, got := JSON{Limits: Limits{Depth: 2, Elements: 3}}, error(nil)
-		for part := range slices.Chunk([]byte(text), 1) {
-			got = errors.Join(got, j.Check(part))
-		}
-		if !errors.Is(got, want) {
-			t.Errorf("%s: got %v, want %v", text, got, want)
+		for size := 1; size <= len(text); size++ {
+			j, got := JSON{Limits: Limits{Depth: 2, Elements: 3}}, error(nil)
+			for part := range slices.Chunk([]byte(text), size) {
+				got = errors.Join(got, j.Check(part))
+			}
+			if !errors.Is(got, want) {
+				t.Errorf("%s in parts of %d: got %v, want %v", text, size, got, want)
+			}
 		}
 	}
 }

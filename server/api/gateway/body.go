@@ -26,6 +26,7 @@ import (
 type body struct {
 	io.ReadCloser
 	max     int64         // maximum size of a message
+	length  int64         // the announced size of the body; -1 if there is none
 	left    int64         // number of bytes that may still be read for the current message; used only by the decoding goroutine
 	whole   bool          // whether the body was read to its end; used only by the decoding goroutine
 	settled func()        // called when a body with a single message was read; nil for streams
@@ -323,6 +324,7 @@ func (g *Gateway) limited(next http.Handler) http.Handler {
 		// Errors from setting read deadlines or full duplex are ignored, because websockets neither support nor need them.
 		control := http.NewResponseController(w)
 		b := &body{ReadCloser: r.Body, max: most, left: most, timeout: g.BodyTimeout, control: control, lifetime: ctx, cancel: cancel}
+		b.length = r.ContentLength
 		b.shape.Limits = shape.ForRequests(g.MaxTxnOps)
 		b.reserve = func() (*grpcserver.LargeRequest, func(), error) { return g.reserve(ctx, r, b) }
 		if r.ProtoMajor > 1 {
@@ -373,6 +375,9 @@ func (m *marshaler) NewDecoder(r io.Reader) runtime.Decoder {
 	b, ok := r.(*body)
 	if !ok {
 		return inner
+	}
+	if b.settled != nil && b.length > largeBodyBytes && b.length <= b.max {
+		return runtime.DecoderFunc(func(v any) error { return b.decode(m.largeDecoder(b), v) })
 	}
 	return runtime.DecoderFunc(func(v any) error {
 		if b.release != nil {

@@ -20,6 +20,7 @@
 //   - operations.go: our own paths that do not correspond to a single call
 //   - restore.go: the upload of snapshots
 //   - ranges.go: responses to ranges, which may be larger than the memory
+//   - decode.go: the JSON text of large requests
 //   - encode.go: the JSON text of etcd's responses
 //   - body.go: the limits for the size of requests, and for the time to receive them
 //   - websocket.go: requests over websockets, with the same limits

@@ -180,6 +180,23 @@ func TestMalformed(t *testing.T) {
 	})
 }
 
+// A large body has a decoder of its own, and must get the same response as a small one.
+func TestLargeBodyIsDecodedLikeSmall(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		spaces := strings.Repeat(" ", 2*largeBodyBytes)
+		for _, body := range []string{
+			``, `null`, `{`, `{"key":"YQ=="`, `[]`, `key=1`, `{"key":1}`, `{"key":"YQ==",}`, `{"key":"YQ=="}`,
+			`{"key":"YQ==","unknown":[{}]}`, `{"key":"YQ=="} rest`, `{"key":"YQ=="}{"key":"YWI="}`,
+		} {
+			wantCode, want := w.post("/v3/kv/range", body)
+			if code, got := w.post("/v3/kv/range", body+spaces); code != wantCode || got != want {
+				t.Errorf("%s: %d %s, want %d %s", body, code, got, wantCode, want)
+			}
+		}
+	})
+}
+
 // If a client stops sending a body, its request must time out. A stream without messages must stay open.
 func TestHalfOpen(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
