@@ -291,8 +291,10 @@ const loopbackBytes = 64 << 10
 func (e *Servers) openGateway(users rpc.Auth) {
 	loopback := bufconn.Listen(loopbackBytes)
 	e.loopback = loopback
+	direct := func(c grpc.ClientConnInterface) grpc.ClientConnInterface { return e.clients.Direct(loopback, c) }
 	e.gateway = gateway.New(gateway.Config{
 		Dial:              loopback.DialContext,
+		Direct:            direct,
 		ClientKey:         rpc.GatewayClient,
 		RequestKey:        rpc.GatewayRequest,
 		MaxMessageBytes:   rpc.MaxMessageBytes(int(e.Config.MaxRequestBytes)),

@@ -32,6 +32,9 @@ const OpenAPIPath = "/v3/openapi.json"
 type Config struct {
 	// Dial connects to the gRPC server of the member.
 	Dial func(context.Context) (net.Conn, error)
+	// Direct returns a faster equivalent of the connection that Dial has opened. Close does not end the calls that
+	// bypass this connection, so the gRPC server must be stopped first.
+	Direct func(grpc.ClientConnInterface) grpc.ClientConnInterface
 	// ClientKey is the metadata key under which the gRPC server gets the address of the client. If it is empty, the address is not passed.
 	ClientKey string
 	// RequestKey is the metadata key under which the gRPC server gets the ID of the HTTP request, for Gateway.Request. If it is empty, the
@@ -181,7 +184,11 @@ func (g *Gateway) build() (http.Handler, error) {
 		runtime.WithLegacyHeaderMatching(),
 		runtime.WithMetadata(g.origin),
 	)
-	if err := register(mux, etcdNames{conn}); err != nil {
+	var calls grpc.ClientConnInterface = conn
+	if g.Direct != nil {
+		calls = g.Direct(conn)
+	}
+	if err := register(mux, etcdNames{calls}); err != nil {
 		conn.Close()
 		return nil, err
 	}

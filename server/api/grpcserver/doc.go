@@ -22,6 +22,8 @@
 // to the connection. If other calls are open, it first yields the processor: one sync of the log completes many puts, and their responses
 // can then share a system call. The reader and the handlers of streams must not block in a write to a slow client, so they leave writing to a worker.
 //
+// A client in the same process can give its unary calls to the workers without a connection (direct.go).
+//
 // # Memory
 //
 // A client may send the first 64 KiB of a message. It gets permission for the rest only after memory has been reserved (receive.go).

@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -45,7 +44,8 @@ func (c *conn) permitLocked(stream uint32, bytes int) {
 
 func (c *conn) sendSettingsLocked() {
 	var settings []byte
-	if most := c.server.cfg.MaxStreams; most > 0 && most < math.MaxUint32 {
+	if c.server.cfg.limitsStreams() {
+		most := c.server.cfg.MaxStreams
 		settings = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(nil, uint16(http2.SettingMaxConcurrentStreams)), most)
 	}
 	c.sendControlLocked(http2.FrameSettings, 0, 0, settings)
@@ -169,7 +169,7 @@ func (c *conn) appendEndLocked(to []byte, stream uint32, clientEnded bool, err e
 		c.encodeLocked("grpc-message", escape(s.Message()))
 		if whole := s.Proto(); len(whole.GetDetails()) > 0 {
 			if details, err := proto.Marshal(whole); err == nil { // otherwise, the client still gets the code and the message
-				c.encodeLocked("grpc-status-details-bin", base64.RawStdEncoding.EncodeToString(details))
+				c.encodeLocked(detailsField, base64.RawStdEncoding.EncodeToString(details))
 			}
 		}
 	}

@@ -26,6 +26,7 @@ const (
 	pathField     = ":path"
 	timeoutField  = "grpc-timeout"
 	encodingField = "grpc-encoding"
+	detailsField  = "grpc-status-details-bin"
 	binarySuffix  = "-bin" // ends the names of fields whose values are in base64
 )
 
@@ -243,11 +244,8 @@ func (c *conn) newCall(stream uint32, isLast bool) (*call, error) {
 	if m == nil {
 		return nil, c.server.unknown(r.path)
 	}
-	k := &call{conn: c, stream: stream, method: m, description: d, bytes: int64(callBytes + r.bytes)}
-	k.ctx.Context, k.ctx.metadata = grpc.NewContextWithServerTransportStream(d.ctx, transportStream{k}), d.metadata
-	if arrived := c.server.cfg.Arrived; arrived != nil {
-		k.ctx.Context = arrived(k.ctx.Context, m.FullMethod)
-	}
+	k := &call{conn: c, stream: stream, method: m, bytes: int64(callBytes + r.bytes)}
+	k.describe(d)
 	if r.timeout == "" {
 		return k, nil
 	}
@@ -259,6 +257,15 @@ func (c *conn) newCall(stream uint32, isLast bool) (*call, error) {
 		k.ctx.cancel(context.DeadlineExceeded)
 	}
 	return k, nil
+}
+
+// describe sets the description of a new call, and the values of its context.
+func (k *call) describe(d *description) {
+	k.description = d
+	k.ctx.Context, k.ctx.metadata = grpc.NewContextWithServerTransportStream(d.ctx, transportStream{k}), d.metadata
+	if arrived := k.conn.server.cfg.Arrived; arrived != nil {
+		k.ctx.Context = arrived(k.ctx.Context, k.method.FullMethod)
+	}
 }
 
 // unknown returns the error for a path without a method. Clients look for the words "unknown service" and "unknown method".

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"net"
 	"net/http"
 	"runtime"
@@ -57,6 +58,8 @@ type Config struct {
 	Stats stats.Handler
 }
 
+func (c *Config) limitsStreams() bool { return c.MaxStreams > 0 && c.MaxStreams < math.MaxUint32 }
+
 // Requests manages the memory for the large requests of all connections.
 type Requests interface {
 	// Reserve blocks until there is memory for a request, or ctx is done. client identifies the connection. release returns the memory.
@@ -71,6 +74,7 @@ type Server struct {
 
 	compressing chan struct{} // has an element for each large response that is being compressed
 
+	direct    *conn // has the calls of Direct
 	workers   workers
 	callBytes atomic.Int64   // approximate memory of all open calls
 	early     atomic.Int64   // the early bytes of all connections; see wide.go
@@ -98,6 +102,7 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, methods: map[string]*method{}, services: map[string]grpc.ServiceInfo{}, stopping: make(chan struct{})}
 	s.compressing = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.mu.listeners, s.mu.conns = map[*closeOnce]struct{}{}, map[*conn]net.Listener{}
+	s.direct = newDirectConn(s)
 	return s
 }
 
@@ -203,7 +208,10 @@ func (s *Server) isStopping() bool {
 }
 
 // Stop closes all listeners and connections, and cancels the open calls. It does not wait for their handlers.
-func (s *Server) Stop() { s.stop((*conn).close) }
+func (s *Server) Stop() {
+	s.direct.end()
+	s.stop((*conn).close)
+}
 
 // GracefulStop closes all listeners, and tells clients to send new calls elsewhere. It returns when all open calls have ended. Stop may
 // be called meanwhile.

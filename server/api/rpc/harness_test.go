@@ -21,10 +21,11 @@ import (
 // harness is a server whose dependencies are a fake. Clients connect to it in memory.
 type harness struct {
 	*fake
-	t    *testing.T
-	ctx  context.Context
-	lis  *bufconn.Listener
-	conn *grpc.ClientConn
+	t      *testing.T
+	ctx    context.Context
+	lis    *bufconn.Listener
+	server *grpcserver.Server
+	conn   *grpc.ClientConn
 }
 
 func start(t *testing.T, f *fake, opts Options) *harness {
@@ -39,6 +40,7 @@ func startWith(t *testing.T, f *fake, deps Deps, opts Options) *harness {
 		deps.LimitedKV = unlimited{deps.KV}
 	}
 	server := NewServer(deps, opts, grpcserver.Config{Credentials: f.credentials})
+	h.server = server
 	go func() { served <- server.Serve(h.lis, nil) }()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	h.ctx = ctx

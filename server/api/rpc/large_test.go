@@ -439,7 +439,10 @@ func startGateway(t *testing.T, total int64, keys int) (h *harness, b *budget.Bu
 		GatewayRequest:  func(id string) (context.Context, func()) { return g.Request(id) },
 		GatewayProgress: func(id string) time.Time { return g.Progress(id) },
 	})
-	g = gateway.New(gateway.Config{Dial: h.lis.DialContext, ClientKey: GatewayClient, RequestKey: GatewayRequest})
+	g = gateway.New(gateway.Config{
+		Dial: h.lis.DialContext, ClientKey: GatewayClient, RequestKey: GatewayRequest,
+		Direct: func(c grpc.ClientConnInterface) grpc.ClientConnInterface { return h.server.Direct(h.lis, c) },
+	})
 	web, server := bufconn.Listen(1<<10), &http.Server{Handler: g}
 	go server.Serve(web)
 	t.Cleanup(func() {
