@@ -1,8 +1,10 @@
 package printer
 
 import (
+	"bufio"
 	"fmt"
 	"io"
+	"strconv"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -11,8 +13,9 @@ import (
 
 // fieldsPrinter prints lines of the form `"Name" : value`, starting with the response header.
 type fieldsPrinter struct {
-	out io.Writer
-	hex bool
+	out  io.Writer     // escapes control characters
+	data *bufio.Writer // the stream below out, for lines that cannot have any
+	hex  bool
 }
 
 func (p *fieldsPrinter) Print(response any) error {
@@ -84,7 +87,7 @@ func (p *fieldsPrinter) Print(response any) error {
 		p.raw("TTL", r.Response.TTL)
 		p.raw("GrantedTTL", r.Response.GrantedTTL)
 		for _, key := range r.Response.Keys {
-			p.text("Key", string(key))
+			p.bytes("", "Key", key)
 		}
 	case *clientv3.LeaseLeasesResponse:
 		p.header(r.ResponseHeader)
@@ -133,12 +136,36 @@ func (p *fieldsPrinter) pair(prefix string, kv *mvccpb.KeyValue) {
 	if kv == nil {
 		return
 	}
-	p.text(prefix+"Key", string(kv.Key))
-	p.raw(prefix+"CreateRevision", kv.CreateRevision)
-	p.raw(prefix+"ModRevision", kv.ModRevision)
-	p.raw(prefix+"Version", kv.Version)
-	p.text(prefix+"Value", string(kv.Value))
-	p.lease(prefix+"Lease", kv.Lease)
+	p.bytes(prefix, "Key", kv.Key)
+	p.integer(prefix, "CreateRevision", kv.CreateRevision)
+	p.integer(prefix, "ModRevision", kv.ModRevision)
+	p.integer(prefix, "Version", kv.Version)
+	p.bytes(prefix, "Value", kv.Value)
+	if p.hex {
+		p.lease(prefix+"Lease", kv.Lease)
+	} else {
+		p.integer(prefix, "Lease", kv.Lease)
+	}
+}
+
+// bytes and integer print like text and raw. They avoid package fmt, which would take most of the time of a range.
+func (p *fieldsPrinter) bytes(prefix, name string, value []byte) {
+	p.endLine(strconv.AppendQuote(p.beginLine(prefix, name), string(value)))
+}
+
+func (p *fieldsPrinter) integer(prefix, name string, value int64) {
+	p.endLine(strconv.AppendInt(p.beginLine(prefix, name), value, 10))
+}
+
+func (p *fieldsPrinter) beginLine(prefix, name string) []byte {
+	line := append(p.data.AvailableBuffer(), '"')
+	line = append(line, prefix...)
+	line = append(line, name...)
+	return append(line, `" : `...)
+}
+
+func (p *fieldsPrinter) endLine(line []byte) {
+	_, _ = p.data.Write(append(line, '\n')) // Flush returns the error
 }
 
 func (p *fieldsPrinter) put(r *pb.PutResponse) {

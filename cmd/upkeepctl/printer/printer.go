@@ -29,7 +29,7 @@ func New(format string, hex bool, out io.Writer) (Printer, error) {
 		return &jsonPrinter{out: out, hex: hex}, nil
 	case "fields":
 		w := bufio.NewWriterSize(out, bufferBytes)
-		return bufferedPrinter{&fieldsPrinter{out: printable.Writer(w), hex: hex}, w}, nil
+		return bufferedPrinter{&fieldsPrinter{out: printable.Writer(w), data: w, hex: hex}, w}, nil
 	case "table":
 		return &tablePrinter{out: out, width: tty.Columns(out)}, nil
 	case "protobuf":
