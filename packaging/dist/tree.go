@@ -74,6 +74,10 @@ func linkToRepository(readme []byte, version string) []byte {
 	return fileOfSource.ReplaceAll(readme, []byte("]("+repository+"blob/v"+version+"/$1)"))
 }
 
+// buildTags has the tags of the programs. Only a member can show gRPC's traces. Their pages use text/template, for
+// which the linker keeps every exported method: without them, upkeepctl is a quarter smaller, and starts sooner.
+var buildTags = map[string]string{"upkeepctl": "grpcnotrace"}
+
 // build compiles one of the programs. It is linked statically, so that it runs in an empty
 // container image and with any C library.
 func (r *release) build(name, to string, p platform) error {
@@ -81,7 +85,8 @@ func (r *release) build(name, to string, p platform) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-overlay", overlay, "-o", to, "./cmd/"+name)
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=",
+		"-tags="+buildTags[name], "-overlay", overlay, "-o", to, "./cmd/"+name)
 	cmd.Dir = r.root
 	cmd.Env = append(os.Environ(), "GOOS="+p.system, "GOARCH="+p.processor, "CGO_ENABLED=0", "GOARM=7", "GOAMD64=v1", "GO386=sse2", "GOARM64=v8.0")
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
