@@ -145,9 +145,6 @@ func (s *Server) checkImage(ctx context.Context, path string) error {
 // membershipChanged updates the transport's peers after a membership change was applied or a state transfer was installed. It is called
 // on the apply goroutine.
 func (s *Server) membershipChanged() {
-	if s.transport == nil {
-		return // Migrate runs without connections to other members
-	}
 	s.votes.See(s.replica.Cluster.ConfState().GetVoters())
 	s.connect(s.replica.Cluster.Members())
 	for _, id := range s.replica.Cluster.Removed() {
@@ -168,9 +165,6 @@ func (s *Server) connect(members []membership.Member) {
 // appliedElsewhere blocks until another member has applied the log up to index, or until a request timeout has passed. It is called on
 // the apply goroutine, possibly before Start has returned.
 func (s *Server) appliedElsewhere(index uint64) {
-	if s.transport == nil {
-		return // Migrate runs without connections to other members
-	}
 	ctx, done := s.life.UntilStopping(context.Background())
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())

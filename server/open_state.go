@@ -66,9 +66,8 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 
 // owed returns the needs for disk space that the database does not know.
 func (s *Server) owed() reserve.Needs {
-	members := s.replica.Cluster.Members()
-	n := reserve.Needs{Others: int64(max(0, len(members)-1)), Tombstones: s.replica.Store.TombstoneBytes()}
-	for _, m := range members {
+	n := s.replica.DiskNeeds()
+	for _, m := range s.replica.Cluster.Members() {
 		if m.ID != s.id && s.neighbors.Has(m.ID) {
 			n.Neighbors++
 		}
@@ -165,7 +164,7 @@ func (c settings) leases(o *observers.Set) lease.Config {
 	}
 	return lease.Config{
 		MostLate:          mostLate,
-		MinTTL:            c.minLeaseSeconds(),
+		MinTTL:            c.MinLeaseSeconds(),
 		CheckpointEnabled: c.Gates.LeaseCheckpoint,
 		CheckpointPersist: c.Gates.LeaseCheckpointPersist,
 		Logger:            o.Logger,
@@ -173,11 +172,6 @@ func (c settings) leases(o *observers.Set) lease.Config {
 		Revoked:           o.Metrics.LeaseRevoked,
 		Renewed:           o.Metrics.LeaseRenewed,
 	}
-}
-
-// minLeaseSeconds returns the minimum TTL of a lease.
-func (c settings) minLeaseSeconds() int64 {
-	return int64((cmp.Or(c.ShortestLease, 3*c.ElectionTimeout/2) + time.Second - 1) / time.Second)
 }
 
 // parseTokens parses --auth-token.

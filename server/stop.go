@@ -49,14 +49,6 @@ func (s *Server) close() error {
 		s.transport.Close()
 	}
 	s.life.Background.Wait()
-	if r.Digests != nil {
-		r.Digests.Close()
-	}
-	if r.Auth != nil {
-		r.Auth.Close()
-	}
-	if r.Store != nil {
-		r.Store.Close()
-	}
+	r.Close()
 	return s.boot.Close()
 }

@@ -27,7 +27,8 @@ var releaseTag = regexp.MustCompile(`^v\d`)
 func compareTags(tags []string, version string) error {
 	tags = slices.DeleteFunc(tags, func(tag string) bool { return !releaseTag.MatchString(tag) })
 	if len(tags) > 0 && !slices.Contains(tags, "v"+version) {
-		return fmt.Errorf("the commit has the tag %s, but the programs have version %s; correct the tag or server/version.go",
+		return fmt.Errorf("the commit has the tag %s, but the programs have version %s; "+
+			"correct the tag or internal/release",
 			strings.Join(tags, " and "), version)
 	}
 	return nil

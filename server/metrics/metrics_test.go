@@ -62,7 +62,7 @@ func useServer(m *Metrics) {
 	m.CheckDone("readyz", "linearizable_read", false)
 	m.SetClusterVersion("3.6")
 	m.SetClusterVersion("3.7")
-	m.AlarmChanged(Alarm{1, "NOSPACE"}, true)
+	m.AlarmChanged(1, "NOSPACE", true)
 	m.RequestDone("Put", true, 3*time.Millisecond)
 	m.Applied("Put", false, 3*time.Millisecond)
 	m.RangeDone(true, 3*time.Millisecond)

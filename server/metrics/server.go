@@ -123,24 +123,13 @@ func (s *serverMetrics) SetClusterVersion(version string) {
 	s.clusterVersion.WithLabelValues(version).Set(1)
 }
 
-// Alarm is a raised alarm. Type is for example NOSPACE.
-type Alarm struct {
-	MemberID uint64
-	Type     string
+// AlarmChanged is called when an alarm is raised or lowered. kind is for example NOSPACE.
+func (s *serverMetrics) AlarmChanged(member uint64, kind string, raised bool) {
+	s.alarms.WithLabelValues(memberLabel(member), kind).Set(oneIf(raised))
 }
 
-// AlarmChanged is called when an alarm is raised or lowered.
-func (s *serverMetrics) AlarmChanged(a Alarm, raised bool) {
-	s.alarms.WithLabelValues(memberLabel(a.MemberID), a.Type).Set(oneIf(raised))
-}
-
-// AlarmsRaised sets the metrics of all raised alarms. It is called after the state was loaded or replaced.
-func (s *serverMetrics) AlarmsRaised(raised []Alarm) {
-	s.alarms.Reset()
-	for _, a := range raised {
-		s.AlarmChanged(a, true)
-	}
-}
+// ForgetAlarms removes the metrics of all alarms. It is called after the state was loaded or replaced.
+func (s *serverMetrics) ForgetAlarms() { s.alarms.Reset() }
 
 // RequestDone is called after each request. kind is Range, ReadonlyTxn, or the name of the replicated command: Put, DeleteRange, Txn,
 // Compaction, LeaseGrant, ...

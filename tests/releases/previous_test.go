@@ -26,7 +26,7 @@ func previousOf(version string, all []Release) (allowed []string) {
 
 func TestPreviousRelease(t *testing.T) {
 	if allowed := previousOf(server.Version, All(t)); !slices.Contains(allowed, server.PreviousRelease) {
-		t.Errorf("PreviousRelease in server/version.go is %s; for version %s, it must be %s",
+		t.Errorf("Previous in internal/release is %s; for version %s, it must be %s",
 			server.PreviousRelease, server.Version, strings.Join(allowed, " or "))
 	}
 }

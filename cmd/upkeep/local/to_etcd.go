@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
@@ -46,7 +45,7 @@ func migrateForEtcd(ctx context.Context, plan localcluster.Plan) error {
 	}
 	for _, s := range plan.Specs() {
 		o := migration.Options{DataDir: s.DataDir, Version: oldest, Logger: zap.NewNop()}
-		if err := server.Migrate(ctx, o); err != nil {
+		if err := migration.Run(ctx, o); err != nil {
 			return fmt.Errorf("converting %s for etcd: %w", s.Name, err)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
@@ -53,7 +52,7 @@ A directory of version 3.8 must also be converted before Upkeep starts from it.`
 			return fmt.Errorf("cannot create migration plan: version %q is not supported", options.Version)
 		}
 		options.Logger = a.logger()
-		err = unlocked(cmd.Context(), lock.LockTimeout, func() error { return server.Migrate(cmd.Context(), options) })
+		err = unlocked(cmd.Context(), lock.LockTimeout, func() error { return migration.Run(cmd.Context(), options) })
 		return plainJoin(err, a.keepOwner(options.DataDir, options.WALDir))
 	}
 	return cmd

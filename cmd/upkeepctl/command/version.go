@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/version"
 
-	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/internal/release"
 )
 
 func newVersion(a *app) *cobra.Command {
@@ -18,7 +18,7 @@ func newVersion(a *app) *cobra.Command {
 		Run: func(*cobra.Command, []string) {
 			// The first two lines must be those of etcdctl, because scripts read the version from them.
 			fmt.Fprintf(a.out, "%s version: %s\nAPI version: %s\nUpkeep version: %s\n",
-				cmp.Or(a.standsInFor, programName), version.Version, version.APIVersion, server.Version)
+				cmp.Or(a.standsInFor, programName), version.Version, version.APIVersion, release.Version)
 		},
 	}
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -97,7 +96,7 @@ func TestDamagedDatabaseOfEtcd34(t *testing.T) {
 func TestMigrateFromEtcd34(t *testing.T) {
 	dirs := ofEtcd34(t, "three")
 	for _, dir := range dirs {
-		if err := server.Migrate(t.Context(), migration.Options{
+		if err := migration.Run(t.Context(), migration.Options{
 			DataDir: dir, Version: "3.5.0", Logger: zap.NewNop(),
 		}); err != nil {
 			t.Fatal(err)
@@ -147,7 +146,7 @@ func TestMigrationReplacesOldEntries(t *testing.T) {
 	if oldEntries() == 0 {
 		t.Fatal("etcd 3.4 has not written such entries")
 	}
-	if err := server.Migrate(t.Context(), migration.Options{
+	if err := migration.Run(t.Context(), migration.Options{
 		DataDir: dirs[0], Version: "3.7.0", Logger: zap.NewNop(),
 	}); err != nil {
 		t.Fatal(err)

@@ -10,15 +10,16 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
-	"github.com/upkeep-kv/upkeep/server/cluster/snapfiles"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
-// ReplaceLog applies all entries that are known to be committed, and flushes the database. Then it replaces the log
+// replaceLog applies all entries that are known to be committed, and flushes the database. Then it replaces the log
 // with one that starts after these entries.
-func ReplaceLog(ctx context.Context, r *replica.State, log *boot.Opened, files snapfiles.Keeper, opts Options) error {
+func (m *stoppedMember) replaceLog(ctx context.Context, log *boot.Opened, opts Options) error {
+	r := &m.state
 	conf, tail, err := applyCommitted(r, log.ID, log.Recovered)
 	if err != nil {
 		return err
@@ -27,7 +28,7 @@ func ReplaceLog(ctx context.Context, r *replica.State, log *boot.Opened, files s
 		if !opts.Force {
 			return fmt.Errorf("the log %s ends with %d %w: start all members once more, let them run for some seconds without "+
 				"writing to them, and stop them; or use --force to drop these entries, although they may have been acknowledged",
-				boot.NewDir(log.Config).WAL, len(tail)-i, ErrUncommitted)
+				m.dir.WAL, len(tail)-i, ErrUncommitted)
 		}
 		opts.Logger.Warn("dropped the end of the log", zap.Int("entries", len(tail)-i), zap.Uint64("from-index", tail[i].GetIndex()))
 		tail = tail[:i]
@@ -39,7 +40,10 @@ func ReplaceLog(ctx context.Context, r *replica.State, log *boot.Opened, files s
 	if index == 0 {
 		return nil // the member has joined a cluster but received no entries yet
 	}
-	if err := files.Write(index, term, conf, opts.Version); err != nil {
+	snap := r.Cluster.Snap(index, term)
+	snap.ConfState = conf
+	snap.Version = opts.Version
+	if _, err := snapfile.Write(m.boot.Disk.Files(), m.dir.Snap, snap); err != nil {
 		return err
 	}
 	opts.Logger.Info("applied the log to the database", zap.Uint64("index", index), zap.Int("entries-left", len(tail)))

@@ -1,5 +1,5 @@
-// Package migration has the steps that prepare the data directory of a stopped member for etcd. server.Migrate opens
-// the member's parts, and calls them.
+// Package migration prepares the data directory of a stopped member for etcd. It opens only the parts of the member
+// that apply its log, so that upkeepctl need not link the rest of the server.
 package migration
 
 import (
@@ -30,8 +30,8 @@ type Options struct {
 var ErrUncommitted = errors.New(
 	"entries that etcd cannot read, and it is unknown whether a majority of the members has them")
 
-// WarnOfLearners logs a warning if etcd needs a flag to start with the learners in a database.
-func WarnOfLearners(ctx context.Context, path string, opts Options) error {
+// warnOfLearners logs a warning if etcd needs a flag to start with the learners in a database.
+func warnOfLearners(ctx context.Context, path string, opts Options) error {
 	file, err := backend.OpenFile(ctx, path)
 	if err != nil {
 		return err

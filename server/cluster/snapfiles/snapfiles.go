@@ -43,16 +43,11 @@ func (f Keeper) Save(index, term uint64, confState *raftpb.ConfState) error {
 		return err
 	}
 	start := time.Now()
-	err := f.Write(index, term, confState, f.Cluster.Version())
-	f.Metrics.RaftSnapshotSaved(time.Since(start))
-	return err
-}
-
-// Write writes a snapshot file for a stopped member, with the given cluster version.
-func (f Keeper) Write(index, term uint64, confState *raftpb.ConfState, version string) error {
 	snap := f.Cluster.Snap(index, term)
-	snap.ConfState, snap.Version = confState, version
+	snap.ConfState = confState
+	snap.Version = f.Cluster.Version()
 	_, err := snapfile.Write(f.FS, f.Dir, snap)
+	f.Metrics.RaftSnapshotSaved(time.Since(start))
 	return err
 }
 

@@ -12,17 +12,28 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
-	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/requestlog"
 )
 
+// Metrics counts what happens to the state. Package metrics implements it, and documents the methods.
+type Metrics interface {
+	Applied(kind string, success bool, took time.Duration)
+	SlowApply()
+	Operations(ranges, puts, deletes, putBytes int)
+	SnapshotApplying(active bool)
+	AlarmChanged(member uint64, kind string, raised bool)
+	ForgetAlarms()
+	PeerKnown(member uint64, known bool)
+	SetClusterVersion(version string)
+}
+
 // observer measures how long each command takes to apply. Package apply cannot do this itself, because it must not read a clock. observer
 // also updates the metrics, and sends the signals in State.Changed. All methods run on the apply goroutine.
 type observer struct {
 	state   *State
-	metrics *metrics.Metrics
+	metrics Metrics
 	pace    *pace.Governor
 	logger  *zap.Logger
 	slow    requestlog.Slow
@@ -86,8 +97,7 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 			Signal(changed.Day)
 			Signal(changed.Corrupt)
 			Signal(changed.Plain)
-			o.metrics.AlarmChanged(metrics.Alarm{MemberID: r.Alarm.MemberID, Type: r.Alarm.Alarm.String()},
-				r.Alarm.Action == pb.AlarmRequest_ACTIVATE)
+			o.metrics.AlarmChanged(r.Alarm.MemberID, r.Alarm.Alarm.String(), r.Alarm.Action == pb.AlarmRequest_ACTIVATE)
 		}
 	case r.ClusterVersionSet != nil:
 		o.showVersion()
@@ -160,10 +170,9 @@ func (s *State) LiveKeys() int64 {
 
 // showAlarms sets the metrics for all raised alarms. It is called after a state was loaded. Later, these metrics change only when a command
 // raises or lowers an alarm.
-func showAlarms(m *metrics.Metrics, alarms *quota.Alarms) {
-	var raised []metrics.Alarm
+func showAlarms(m Metrics, alarms *quota.Alarms) {
+	m.ForgetAlarms()
 	for _, a := range alarms.List(pb.AlarmType_NONE) {
-		raised = append(raised, metrics.Alarm{MemberID: a.Member, Type: a.Type.String()})
+		m.AlarmChanged(a.Member, a.Type.String(), true)
 	}
-	m.AlarmsRaised(raised)
 }

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
@@ -23,7 +24,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/limits"
-	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
 	"github.com/upkeep-kv/upkeep/server/state/digest"
@@ -89,7 +89,7 @@ type Config struct {
 	// Apply contains the settings of the Machine. Load adds the parts of the state and the Observer.
 	Apply apply.Config
 
-	Metrics *metrics.Metrics
+	Metrics Metrics
 	Logger  *zap.Logger
 	// WarnApply is the duration above which the application of a command is logged as slow. 0 or less disables this.
 	WarnApply time.Duration
@@ -150,6 +150,25 @@ func (r *State) Load(c Config) (err error) {
 	o.showVersion()
 	o.showMembers()
 	return nil
+}
+
+// Close closes the parts that Load has reached, once nothing applies entries or reads the state. It leaves Backend
+// open, and also Hub and Lessor, which the caller closes earlier.
+func (r *State) Close() {
+	if r.Digests != nil {
+		r.Digests.Close()
+	}
+	if r.Auth != nil {
+		r.Auth.Close()
+	}
+	if r.Store != nil {
+		r.Store.Close()
+	}
+}
+
+// DiskNeeds returns the needs for disk space that follow from the state, and that the database does not know.
+func (r *State) DiskNeeds() reserve.Needs {
+	return reserve.Needs{Others: int64(max(0, len(r.Cluster.Members())-1)), Tombstones: r.Store.TombstoneBytes()}
 }
 
 // Applied returns the log index up to which the database file is complete.

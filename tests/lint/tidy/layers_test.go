@@ -96,7 +96,8 @@ func (g importGraph) forbidden(own string, chain []string, seen map[string]bool)
 	return chains
 }
 
-func TestLayers(t *testing.T) {
+// productImports returns the imports of the product's code, without its tests.
+func productImports(t *testing.T) importGraph {
 	graph := importGraph{}
 	for rel, file := range sources(t) {
 		for _, spec := range file.Imports {
@@ -106,8 +107,36 @@ func TestLayers(t *testing.T) {
 			}
 		}
 	}
-	for _, chain := range graph.violations() {
+	return graph
+}
+
+func TestLayers(t *testing.T) {
+	for _, chain := range productImports(t).violations() {
 		t.Errorf("%s: this import goes against the layers, which are at the top of this test's file", chain)
+	}
+}
+
+// A process initializes every package that it links, and scripts start upkeepctl for each line. The API and the metrics
+// of a member would add a sixth to the time of a put.
+func TestUpkeepctlLinksNoServer(t *testing.T) {
+	graph := productImports(t)
+	seen := map[string]bool{}
+	var follow func(chain, dir string)
+	follow = func(chain, dir string) {
+		if layerOf(dir) == "api" || dir == "server/metrics" {
+			t.Errorf("%s: this import slows down each start of upkeepctl", chain)
+			return
+		}
+		for _, imported := range graph[dir] {
+			if !seen[imported] {
+				seen[imported] = true
+				follow(chain+" → "+imported, imported)
+			}
+		}
+	}
+	follow("cmd/upkeepctl", "cmd/upkeepctl")
+	if len(seen) == 0 {
+		t.Error("found no imports of cmd/upkeepctl")
 	}
 }
 

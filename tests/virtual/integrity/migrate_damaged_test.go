@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -21,8 +20,8 @@ func TestMigrationRefusesDamage(t *testing.T) {
 		m.Stop()
 		m.DamageValue("precious")
 		options := migration.Options{DataDir: m.DataDir(), Version: "3.7.0", Logger: zap.NewNop()}
-		if err := server.Migrate(t.Context(), options); !errors.Is(err, backend.ErrCorrupt) {
-			t.Errorf("Migrate returns %v", err)
+		if err := migration.Run(t.Context(), options); !errors.Is(err, backend.ErrCorrupt) {
+			t.Errorf("the migration returns %v", err)
 		}
 	})
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -37,7 +36,7 @@ func withSchedule(t *testing.T) (*cluster.Cluster, *cluster.Member) {
 func migrate(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	options := migration.Options{DataDir: m.DataDir(), Version: "3.7.0", Logger: zap.NewNop()}
-	if err := server.Migrate(t.Context(), options); err != nil {
+	if err := migration.Run(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
 }
