@@ -2,7 +2,6 @@ package auth
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/proto/authpb"
@@ -36,25 +35,18 @@ func compareEnds(a, b []byte) int {
 	return bytes.Compare(a, b)
 }
 
-// intervals is a set of keys. After merge, the intervals are sorted, disjoint and not adjacent: intervals[i].end < intervals[i+1].begin.
+// intervals is a set of keys. They are sorted, disjoint and not adjacent: intervals[i].end < intervals[i+1].begin.
 type intervals []interval
 
-func (s *intervals) merge() {
+// add adds an interval, which must not begin before any that was added earlier.
+func (s *intervals) add(next interval) {
 	all := *s
-	slices.SortFunc(all, func(a, b interval) int {
-		return cmp.Or(bytes.Compare(a.begin, b.begin), compareEnds(a.end, b.end))
-	})
-	merged := all[:0]
-	for _, next := range all {
-		if n := len(merged); n > 0 && reaches(merged[n-1].end, next.begin) {
-			if compareEnds(next.end, merged[n-1].end) > 0 {
-				merged[n-1].end = next.end
-			}
-			continue
-		}
-		merged = append(merged, next)
+	switch last := len(all) - 1; {
+	case last < 0 || !reaches(all[last].end, next.begin):
+		*s = append(all, next)
+	case compareEnds(next.end, all[last].end) > 0:
+		all[last].end = next.end
 	}
-	*s = merged
 }
 
 // reaches reports whether there is no gap between the end of one interval and the start of a later one.
@@ -91,23 +83,22 @@ func (s intervals) covers(key, end []byte) bool {
 // permissions is the union of the permissions of all roles of a user.
 type permissions struct{ read, write intervals }
 
-func (p *permissions) add(granted []*authpb.Permission) {
+// unionOf returns the union of permissions. It sorts its argument.
+func unionOf(granted []*authpb.Permission) *permissions {
+	slices.SortFunc(granted, func(a, b *authpb.Permission) int { return bytes.Compare(a.Key, b.Key) })
+	p := &permissions{}
 	for _, g := range granted {
 		keys := intervalOf(g.Key, g.RangeEnd)
 		switch g.PermType {
 		case authpb.Permission_READ:
-			p.read = append(p.read, keys)
+			p.read.add(keys)
 		case authpb.Permission_WRITE:
-			p.write = append(p.write, keys)
+			p.write.add(keys)
 		case authpb.Permission_READWRITE:
-			p.read = append(p.read, keys)
-			p.write = append(p.write, keys)
+			p.read.add(keys)
+			p.write.add(keys)
 		}
 		// Other types grant nothing. Like etcd, the store accepts them.
 	}
-}
-
-func (p *permissions) merge() {
-	p.read.merge()
-	p.write.merge()
+	return p
 }

@@ -44,11 +44,11 @@ func (s *state) permissions(u *user) *permissions {
 	if p := u.cache.Load(); p != nil {
 		return p
 	}
-	p := &permissions{}
+	var granted []*authpb.Permission
 	for _, name := range u.Roles {
-		p.add(s.roles[name].GetKeyPermission())
+		granted = append(granted, s.roles[name].GetKeyPermission()...)
 	}
-	p.merge()
+	p := unionOf(granted)
 	u.cache.Store(p)
 	return p
 }

@@ -202,15 +202,13 @@ func TestCoverage(t *testing.T) {
 	key := func() string { return letters[r.IntN(len(letters))] }
 	end := func() string { return append(letters, "", "", "\x00")[r.IntN(len(letters)+3)] }
 	for range 20_000 {
-		p := &permissions{}
 		var granted []*authpb.Permission
 		for range r.IntN(6) {
 			if k, e := []byte(key()), []byte(end()); validRange(k, e) {
 				granted = append(granted, &authpb.Permission{Key: k, RangeEnd: e})
 			}
 		}
-		p.add(granted)
-		p.merge()
+		p := unionOf(granted)
 		for i := 1; i < len(p.read); i++ {
 			if before := p.read[i-1].end; before == nil || string(before) >= string(p.read[i].begin) {
 				t.Fatalf("intervals overlap or are adjacent: %q", p.read)
