@@ -13,8 +13,15 @@ var fillZeroes [fillBytes]byte
 
 // fillAhead writes more zeroes after the end of the log once the log has used up the previous ones. The next sync makes them durable.
 // Errors are ignored: if they persist, the write of a record returns them.
-func (w *WAL) fillAhead() {
+//
+// written is the size of the last write. A large one gets no zeroes: they would serve only one more such write, and
+// take longer than the commit of the journal that they save.
+func (w *WAL) fillAhead(written int) {
 	if w.off <= w.filled || w.options.NoSync || w.options.NoFill {
+		return
+	}
+	if written > fillBytes/2 {
+		w.filled = w.off
 		return
 	}
 	w.filled = max(w.off, min(w.off+fillBytes, w.full.Load()))

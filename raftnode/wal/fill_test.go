@@ -67,3 +67,21 @@ func TestIdleLogFillsNothing(t *testing.T) {
 		}
 	})
 }
+
+// Zeroes after a large write would double the amount that its sync waits for. The next small write gets them.
+func TestLargeWriteFillsNothing(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w, err := create(vfs.NewMem(), "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))},
+			Options{SegmentBytes: 16 * fillBytes})
+		must(t, err)
+		defer w.Close()
+		for i, step := range []struct{ write, zeroes int64 }{{2 * fillBytes, 0}, {fillBytes, 0}, {100, fillBytes}} {
+			entry := &raftpb.Entry{Index: new(uint64(i + 1)), Term: new(uint64(1)), Data: make([]byte, step.write)}
+			must(t, w.Append(nil, []*raftpb.Entry{entry}, nil))
+			must(t, w.Sync())
+			if got := w.filled - w.off; got != step.zeroes {
+				t.Errorf("%d zeroes after a write of %d bytes, want %d", got, step.write, step.zeroes)
+			}
+		}
+	})
+}
