@@ -20,11 +20,13 @@ type leaderWatch struct {
 		// certain is the last time at which no other leader can have existed for long (see tick). It is used only while this member leads.
 		// It has no monotonic clock reading, because that clock stands still while the machine is suspended.
 		certain time.Time
-		changed chan struct{}
+		// tenure ends at the next change.
+		tenure context.Context
+		end    context.CancelFunc
 	}
 }
 
-func (l *leaderWatch) init() { l.mu.changed = make(chan struct{}) }
+func (l *leaderWatch) init() { l.mu.tenure, l.mu.end = context.WithCancel(context.Background()) }
 
 func (l *leaderWatch) set(lead, term uint64) {
 	l.mu.Lock()
@@ -34,14 +36,14 @@ func (l *leaderWatch) set(lead, term uint64) {
 		l.mu.elected = time.Now()
 		l.mu.certain = l.mu.elected.Round(0)
 	}
-	close(l.mu.changed)
-	l.mu.changed = make(chan struct{})
+	l.mu.end()
+	l.mu.tenure, l.mu.end = context.WithCancel(context.Background())
 }
 
 func (l *leaderWatch) get() (lead uint64, elected time.Time, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mu.lead, l.mu.elected, l.mu.changed
+	return l.mu.lead, l.mu.elected, l.mu.tenure.Done()
 }
 
 // Lead returns the ID of the leader as known to this member, or 0 if none is known.
@@ -54,6 +56,13 @@ func (n *Node) Lead() uint64 {
 func (n *Node) LeaderChanged() <-chan struct{} {
 	_, _, changed := n.leader.get()
 	return changed
+}
+
+// AfterLeaderChange is like context.AfterFunc, for the event of LeaderChanged.
+func (n *Node) AfterLeaderChange(f func()) (stop func() bool) {
+	n.leader.mu.Lock()
+	defer n.leader.mu.Unlock()
+	return context.AfterFunc(n.leader.mu.tenure, f)
 }
 
 // IsLeader reports whether this member considers itself the leader. Another member may have been elected in the meantime.

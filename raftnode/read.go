@@ -57,10 +57,10 @@ type readRounds struct {
 	// waitIndex is the lowest index for which a round waits, or math.MaxUint64 if there is none. The applier compares it with the index of
 	// each applied entry, so that it locks mu only if a round can be finished.
 	waitIndex atomic.Uint64
-	// alone means that this member is the leader and the only voter, and has committed an entry of its term. Its commit index is then a
-	// read index, because there is no other voter to ask. The loop updates this field before it hands out the messages of a Ready,
-	// and so before this member can vote for another one.
-	alone atomic.Bool
+	// led is the configuration while this member is the leader and has committed an entry of its term. A majority of
+	// its voters then makes the commit index a read index. Otherwise, and in a joint configuration, led is nil. The
+	// loop updates it before it hands out the messages of a Ready, and so before this member can vote for another one.
+	led atomic.Pointer[raftpb.ConfState]
 }
 
 // readIndexer requests read indexes for the rounds. It is a part of the loop.
@@ -83,12 +83,21 @@ func (r *readRounds) init() { r.waitIndex.Store(^uint64(0)) }
 // LinearizableRead returns when this member has applied every entry that was committed in the cluster before the call. Concurrent calls
 // share one exchange with the other voters, if there are any.
 func (n *Node) LinearizableRead(ctx context.Context) error {
-	if n.readRounds.alone.Load() && !n.life.isStopping() {
-		if index := n.indexes.committed.Load(); n.indexes.applied.Load() >= index {
-			return nil
-		}
+	if n.IsUpToDate(raft.None) {
+		return nil
 	}
 	return n.ReadInRound(ctx)
+}
+
+// IsUpToDate reports whether a read is linearizable without a call of LinearizableRead. This member must be the leader,
+// must have applied its committed entries, and must be a majority, alone or together with follower (see mayAnswer).
+//
+// follower is the member that has forwarded the read, or 0. Its Lead must have named this member after the read began.
+func (n *Node) IsUpToDate(follower uint64) bool {
+	voters := n.readRounds.led.Load().GetVoters()
+	confirmed := slices.Equal(voters, []uint64{n.cfg.ID}) || isMajority(voters, n.cfg.ID, follower)
+	index := n.indexes.committed.Load()
+	return confirmed && !n.life.isStopping() && n.indexes.applied.Load() >= index
 }
 
 // ReadInRound is like LinearizableRead, but involves the loop even if this member is the only voter. So a health check that calls it also
@@ -147,13 +156,14 @@ func (r *readIndexer) accept() {
 	r.raft.raw.ReadIndex(binary.BigEndian.AppendUint64(nil, r.id))
 }
 
-// noteAlone updates readRounds.alone.
-func (r *readIndexer) noteAlone() {
-	conf := r.raft.conf.inForce()
-	alone := r.raft.role == raft.StateLeader && r.raft.termCommitted &&
-		len(conf.GetVotersOutgoing()) == 0 && slices.Equal(conf.GetVoters(), []uint64{r.cfg.ID})
-	if r.shared.alone.Load() != alone {
-		r.shared.alone.Store(alone)
+// publishLed updates readRounds.led.
+func (r *readIndexer) publishLed() {
+	led := r.raft.conf.inForce()
+	if r.raft.role != raft.StateLeader || !r.raft.termCommitted || len(led.GetVotersOutgoing()) > 0 {
+		led = nil
+	}
+	if r.shared.led.Load() != led {
+		r.shared.led.Store(led)
 	}
 }
 

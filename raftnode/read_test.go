@@ -94,6 +94,40 @@ func TestFollowerReadTakesOneExchange(t *testing.T) {
 	})
 }
 
+// A leader knows that it is up to date only together with another voter, and only once it has applied what is committed.
+func TestIsUpToDate(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader, follower := c.leader(), c.follower()
+		c.add(4, nil)
+		leader.mustChange(change(raftpb.ConfChangeAddLearnerNode, 4, ""))
+		c.start(4)
+		leader.mustPut("a")
+		c.converge("a")
+		check := func(what string, m *member, with uint64, want bool) {
+			t.Helper()
+			synctest.Wait()
+			if got := m.node.IsUpToDate(with); got != want {
+				t.Errorf("%s: %v, want %v", what, got, want)
+			}
+		}
+		check("the leader with a follower", leader, follower.id, true)
+		check("the leader alone", leader, raft.None, false)
+		check("the leader with itself", leader, leader.id, false)
+		check("the leader with a learner", leader, 4, false)
+		check("a follower with the leader", follower, leader.id, false)
+
+		release := leader.sm.setHold()
+		follower.mustPut("b")
+		check("before the leader has applied an acknowledged write", leader, follower.id, false)
+		release()
+		check("afterwards", leader, follower.id, true)
+
+		c.must(leader.node.TransferLeadership(t.Context(), follower.id))
+		check("the former leader", leader, follower.id, false)
+	})
+}
+
 func TestIsMajority(t *testing.T) {
 	for _, test := range []struct {
 		voters []uint64

@@ -86,6 +86,50 @@ func TestLeasesWhileTheLeaderIsRemoved(t *testing.T) {
 	})
 }
 
+// The leader and the follower that has forwarded a call are a majority of three, so the leader asks nobody else.
+func TestForwardedTimeToLiveTakesOneExchange(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		leader, follower := c.Leader(), c.Follower()
+		granted, err := follower.Client().Grant(ctx, 60)
+		must(t, err)
+		const delay = 20 * time.Millisecond
+		for _, m := range c.Members() {
+			if m != leader {
+				c.SlowLink(leader, m, delay, 0)
+			}
+		}
+		time.Sleep(time.Second)
+		start := time.Now()
+		resp, err := follower.Client().TimeToLive(ctx, granted.ID)
+		if took := time.Since(start); err != nil || resp.GrantedTTL != 60 || took >= 3*delay {
+			t.Errorf("%v, %v after %v; a message takes %v", resp, err, took, delay)
+		}
+	})
+}
+
+// A minority must not report the time of a lease, even if it contains the leader. The others may have revoked it.
+func TestMinorityReportsNoTimeToLive(t *testing.T) {
+	for _, members := range []int{3, 5} {
+		test := func(t *testing.T) {
+			c := cluster.Start(t, cluster.Members(members))
+			minority := []*cluster.Member{c.Leader(), c.Follower()}[:members/2]
+			client := minority[len(minority)-1].Client()
+			granted, err := client.Grant(ctx, 60)
+			must(t, err)
+			c.WaitApplied()
+			c.Partition(minority...)
+			soon, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			defer cancel()
+			if resp, err := client.TimeToLive(soon, granted.ID); err == nil {
+				t.Errorf("the minority has answered: %v", resp)
+			}
+			c.Heal()
+		}
+		t.Run(fmt.Sprint("of ", members), func(t *testing.T) { virtual.Test(t, test) })
+	}
+}
+
 // With the default heartbeat interval, the minimum TTL of a lease is 2 s, and such a lease expires on time.
 func TestShortLease(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

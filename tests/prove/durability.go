@@ -110,14 +110,14 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "raft: a sole voter reads before it has applied its committed entries",
 		pkg:     "raftnode",
-		old:     "n.indexes.applied.Load() >= index {",
-		mutated: "index > 0 {",
+		old:     "n.indexes.applied.Load() >= index\n",
+		mutated: "index > 0\n",
 		tests:   []suite{{"raftnode", "TestSoleVoterReads"}},
 	}, {
 		what:    "raft: a former sole voter reads without asking the other voters",
 		pkg:     "raftnode",
-		old:     "if r.shared.alone.Load() != alone {",
-		mutated: "if alone {",
+		old:     "r.shared.led.Load() != led {",
+		mutated: "r.shared.led.Load() == nil {",
 		tests:   []suite{{"raftnode", "TestFormerSoleVoterAsksOthers"}},
 	}, {
 		what:    "state transfer: a received database gets its name before it is synced",

@@ -40,15 +40,9 @@ func (l Leases) underOneLeader(ctx context.Context, call func(context.Context) e
 	if l.LikeEtcd {
 		return call(ctx)
 	}
-	var watching sync.WaitGroup
-	defer watching.Wait()
 	attempt, cancel := context.WithCancel(ctx)
 	defer cancel()
-	changed := l.Node.LeaderChanged()
-	watching.Go(func() {
-		_ = routine.Await(attempt, changed) // the attempt ends in both cases
-		cancel()
-	})
+	defer l.Node.AfterLeaderChange(cancel)()
 	err := call(attempt)
 	if err != nil && attempt.Err() != nil && ctx.Err() == nil {
 		return raftnode.ErrNotLeader
@@ -117,7 +111,7 @@ func (l Leases) RenewHere(ctx context.Context, id int64) (*pb.LeaseKeepAliveResp
 func (l Leases) TimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
 	before := l.Store.Revision()
 	resp, err := reconfig.OnLeader(ctx, l.Leadership, func() (*pb.LeaseTimeToLiveResponse, error) {
-		return l.TimeToLiveHere(ctx, req)
+		return l.TimeToLiveHere(ctx, req, 0)
 	}, func(ctx context.Context, peer peerpb.PeerClient) (resp *pb.LeaseTimeToLiveResponse, err error) {
 		err = l.underOneLeader(ctx, func(ctx context.Context) (err error) {
 			resp, err = peer.LeaseTimeToLive(ctx, req)
@@ -131,10 +125,13 @@ func (l Leases) TimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) 
 	return resp, err
 }
 
-// TimeToLiveHere returns the remaining time of a lease. This member must be the leader.
-func (l Leases) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+// TimeToLiveHere returns the remaining time of a lease. This member must be the leader. follower is the member that has
+// forwarded the call, or 0. It has looked up its leader after the call began, so it need not be asked for that again.
+func (l Leases) TimeToLiveHere(
+	ctx context.Context, req *pb.LeaseTimeToLiveRequest, follower uint64,
+) (*pb.LeaseTimeToLiveResponse, error) {
 	caughtUp := l.Node.AppliedTerm() == l.Node.LeadingTerm() && l.Node.AppliedIndex() >= l.Node.CommittedIndex()
-	if !l.LikeEtcd || !caughtUp {
+	if mayAnswer := l.Node.IsUpToDate(follower) || (l.LikeEtcd && caughtUp); !mayAnswer {
 		if err := l.catchUp(ctx); err != nil {
 			return nil, err
 		}

@@ -70,7 +70,10 @@ func (p PeerCalls) LeaseTimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveR
 	if err := p.Like.AwaitRenewal(ctx); err != nil {
 		return nil, apierror.Status(err)
 	}
-	return reconfig.LeaderOnly(ctx, p.Leadership, req, p.Leases.TimeToLiveHere)
+	here := func(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+		return p.Leases.TimeToLiveHere(ctx, req, transport.Caller(ctx))
+	}
+	return reconfig.LeaderOnly(ctx, p.Leadership, req, here)
 }
 
 // MemberPromote promotes a learner. It fails unless this member is the leader.
