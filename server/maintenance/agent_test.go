@@ -420,24 +420,33 @@ func TestCallWhoseAnswerIsLost(t *testing.T) {
 	})
 }
 
-// A new phase is reported at once, and not only with the next regular report. The number of such reports is limited, so that a worker that
+// A new phase is reported soon, and not only with the next regular report. The number of such reports is limited, so that a worker that
 // changes phases quickly cannot fill the log.
-func TestPhasesAreReportedAtOnce(t *testing.T) {
+func TestPhasesAreReportedPromptly(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		phases := map[string]int{}
 		worker := WorkerFunc(func(ctx context.Context, _ *schedulepb.Task, report func(string, int64, int64)) (*schedulepb.Outcome, error) {
+			for _, phase := range []string{"short", "shorter"} {
+				report(phase, 0, 0)
+				time.Sleep(promptGap / 4)
+			}
+			if n := f.Now().Open.Reports; n > 0 {
+				t.Errorf("%d reports for the short phases of a task that has just begun", n)
+			}
 			for _, phase := range []string{"one", "two", "three"} {
 				report(phase, 1, 2)
 				report(phase, 2, 2)
+				time.Sleep(promptGap)
 				synctest.Wait()
 				phases[f.Now().Open.Phase]++
 			}
 			began := f.Now().Open.Reports
 			for i := range 1000 {
 				report([]string{"to", "fro"}[i%2], 0, 0)
-				synctest.Wait()
+				time.Sleep(promptGap)
 			}
-			if n := f.Now().Open.Reports - began; n > promptReports {
+			regular := int(1000 * promptGap / a.cfg.Timing.Report)
+			if n := f.Now().Open.Reports - began; int(n) > promptReports+regular {
 				t.Errorf("%d reports for a worker that alternates between two phases", n)
 			}
 			return nil, nil
