@@ -94,7 +94,7 @@ func TestFollowerReadTakesOneExchange(t *testing.T) {
 	})
 }
 
-// A leader knows that it is up to date only together with another voter, and only once it has applied what is committed.
+// A leader knows that it is up to date only together with another voter, and once it has applied what is committed.
 func TestIsUpToDate(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -420,8 +420,8 @@ func TestCallWhoseAnswerIsLost(t *testing.T) {
 	})
 }
 
-// A new phase is reported soon, and not only with the next regular report. The number of such reports is limited, so that a worker that
-// changes phases quickly cannot fill the log.
+// A new phase is reported soon, and not only with the next regular report. The number of such reports is limited, so
+// that a worker that changes phases quickly cannot fill the log.
 func TestPhasesAreReportedPromptly(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		phases := map[string]int{}

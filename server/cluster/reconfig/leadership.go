@@ -36,6 +36,9 @@ const leaderRetry = 50 * time.Millisecond
 // OnLeader executes a call on the leader. If this member leads, it calls the function local. Otherwise, it calls the function remote, with
 // a client for the leader. While there is no leader, or if the leader changes, it retries until ctx ends, the request times out, or the
 // server stops.
+//
+// Each attempt looks up the leader anew. The leader relies on this when it counts the caller towards its majority; see
+// raftnode.Node.IsUpToDate.
 func OnLeader[T any](ctx context.Context, l *Leadership, local func() (T, error),
 	remote func(context.Context, peerpb.PeerClient) (T, error),
 ) (T, error) {
