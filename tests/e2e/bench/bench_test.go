@@ -71,6 +71,21 @@ func TestOpenLoopRetries(t *testing.T) {
 	})
 }
 
+func TestOpenLoopDoesNotRetryAfterAnAbort(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		started := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		loop := &openLoop{
+			rate: 10, clients: []*clientv3.Client{nil}, abort: ctx,
+			request: func(context.Context, *clientv3.Client, *rand.Rand) error { return errors.New("refused") },
+		}
+		if loop.run(ctx); time.Since(started) != time.Second {
+			t.Errorf("the loop has ended after %v, want 1s", time.Since(started))
+		}
+	})
+}
+
 func TestLongestWaits(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	s := &samples{}

@@ -141,8 +141,8 @@ func (b *bench) underRandomKeys(
 		_, err := client.Get(ctx, keyName("many", rand.IntN(b.keys))) // the loop's own numbers are the same in each step
 		return err
 	}
-	puts := &openLoop{rate: b.rate, clients: clients[1:6], request: put}
-	gets := &openLoop{rate: b.rate, clients: clients[6:], request: get}
+	puts := &openLoop{rate: b.rate, clients: clients[1:6], request: put, abort: ctx}
+	gets := &openLoop{rate: b.rate, clients: clients[6:], request: get, abort: ctx}
 	var load routine.Loop
 	load.Start(puts.run, gets.run)
 	limited, cancel := context.WithCancel(ctx) // like an automatic task, the operation has no deadline to hurry for

@@ -169,6 +169,8 @@ type openLoop struct {
 	clients  []*clientv3.Client
 	request  request
 	patience time.Duration // timeout of one request; 0 means 5 minutes
+	// abort, if set, ends the requests in flight. After Ctrl-C, no server is left that could answer them.
+	abort    context.Context
 	inflight sync.WaitGroup
 	samples  samples
 }
@@ -187,6 +189,7 @@ const maxInflight = 100_000
 func (l *openLoop) run(ctx context.Context) {
 	interval := time.Second / time.Duration(l.rate)
 	slots := make(chan struct{}, maxInflight)
+	abort := cmp.Or(l.abort, context.WithoutCancel(ctx))
 	due := time.Now()
 	for n := 0; ; n++ {
 		if wait := time.Until(due); wait > 0 {
@@ -200,7 +203,7 @@ func (l *openLoop) run(ctx context.Context) {
 		client, seed := l.clients[n%len(l.clients)], uint64(n)
 		l.inflight.Go(func() {
 			defer func() { <-slots }()
-			timeout, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmp.Or(l.patience, 5*time.Minute))
+			timeout, cancel := context.WithTimeout(abort, cmp.Or(l.patience, 5*time.Minute))
 			defer cancel()
 			timeout = context.WithValue(timeout, dueKey{}, one.due)
 			random := rand.New(rand.NewPCG(seed, 2))

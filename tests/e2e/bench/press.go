@@ -17,7 +17,7 @@ func (b *bench) press(ctx context.Context, c *cluster, row string, rate int, put
 		return err
 	}
 	defer closeClients()
-	puts := &openLoop{rate: rate, clients: clients[1:], request: put}
+	puts := &openLoop{rate: rate, clients: clients[1:], request: put, abort: ctx}
 	var load routine.Loop
 	load.Start(puts.run)
 	routine.Sleep(ctx, b.warmup+b.duration)

@@ -159,7 +159,7 @@ func startLoad(ctx context.Context, c *cluster, patience time.Duration, loops ..
 		r.watchers.Go(func() { r.events.watch(watching, client) })
 	}
 	for _, loop := range loops {
-		loop.patience = patience
+		loop.patience, loop.abort = patience, ctx
 		r.loops.Go(func() { loop.run(loading) })
 	}
 	return r, nil
