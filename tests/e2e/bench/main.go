@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -104,7 +105,7 @@ round of a row takes about:
   sick          two minutes: the failures of a client with all endpoints, while one member of three
                 is killed or frozen, or its disk hangs or is slow; needs strace and root
   tests         half a minute: a program's tests with a cluster, Upkeep's in virtual time
-  wide          at most ten minutes in all, once: every call and every command, through each
+  wide          at most --limit in all, once: every call and every command, through each
                 interface; --operations selects some, and -v shows their names and the endpoints
   scale         a minute, and half a minute for each million of --sizes
   cloud         10 minutes, for the second server only, once: --keys are written twice, and then
@@ -147,7 +148,7 @@ func parseOptions(args []string) (*options, error) {
 		"time for each operation of the row wide; a longer one reduces the noise, and suits a profiler")
 	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the snapshots of etcd")
 	f.DurationVar(&o.limit, "limit", 10*time.Minute,
-		"longest duration of one maintenance operation; longer ones are reported without results")
+		"longest duration of the row wide, and of one maintenance operation, which then has no results")
 	f.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show medians")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of each measurement")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "duration of the load before each measurement")
@@ -267,7 +268,7 @@ func main() {
 	experimental.SetDefaultBufferPool(&buffers.Pool{})
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(clientMemory)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:]); err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "bench:", err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"debug/buildinfo"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -25,8 +26,13 @@ func (b *bench) wide(ctx context.Context) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	c := b.wideConfig()
 	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, b.limit)
+	defer cancel()
 	results, err := wide.Run(ctx, c)
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
+		err = fmt.Errorf("%w; raise --limit, or select fewer --operations", err)
+	}
+	if len(results) == 0 {
 		return err
 	}
 	fmt.Print(wideTable(results, b.servers))
@@ -36,9 +42,9 @@ func (b *bench) wide(ctx context.Context) error {
 			c.Programs[0].Ctl, c.Programs[1].Ctl)
 	}
 	if failed := slices.DeleteFunc(results, func(r wide.Result) bool { return r.Err == nil }); len(failed) > 0 {
-		return fmt.Errorf("%d operations have failed: %s", len(failed), failed)
+		err = errors.Join(err, fmt.Errorf("%d operations have failed: %s", len(failed), failed))
 	}
-	return nil
+	return err
 }
 
 func usesCgo(program string) bool {
@@ -79,7 +85,14 @@ func (b *bench) startWide(server contender, members int, scheme string, flags []
 		c.remove()
 		return nil, err
 	}
-	return &wide.Cluster{Endpoints: c.endpoints, CPU: c.cpuTime, Stop: c.remove}, nil
+	cpu := func() (time.Duration, error) {
+		used, err := c.cpuTime()
+		if err != nil {
+			return 0, fmt.Errorf("a member may have ended: %w\n%s", err, c.logTail())
+		}
+		return used, nil
+	}
+	return &wide.Cluster{Endpoints: c.endpoints, CPU: cpu, Stop: c.remove}, nil
 }
 
 // wideTable lists the operations that have succeeded, the one with the largest share first.
@@ -87,9 +100,12 @@ func wideTable(results []wide.Result, servers [2]contender) string {
 	first, second := servers[0].name, servers[1].name
 	table := [][]string{{
 		"operation, interface, setting", first + " ms", second + " ms", "share", "noise",
-		first + ": server CPU ms", second + ": server CPU ms", "note",
+		first + ": server CPU ms", second + ": server CPU ms", "client ms", "fsync ms", "bcrypt ms", "note",
 	}}
 	ms := func(d time.Duration) string {
+		if d == 0 {
+			return "-"
+		}
 		if d < time.Millisecond {
 			return fmt.Sprintf("%.3f", d.Seconds()*1000)
 		}
@@ -104,19 +120,21 @@ func wideTable(results []wide.Result, servers [2]contender) string {
 		if r.Slower() {
 			notes = append(notes, "SLOWER")
 		}
-		if r.WaitsElsewhere() {
-			notes = append(notes, "client or waiting")
+		if limit := r.Limit(); limit != wide.NoLimit {
+			notes = append(notes, "limit: "+string(limit))
 		}
 		table = append(table, []string{
 			r.Name, ms(r.Took[0]), ms(r.Took[1]), number(r.Share), number(r.Low) + " to " + number(r.High),
-			ms(r.CPU[0]), ms(r.CPU[1]), strings.Join(notes, "; "),
+			ms(r.CPU[0]), ms(r.CPU[1]), ms(r.Floor.Client), ms(r.Floor.Fsync), ms(r.Floor.Bcrypt),
+			strings.Join(notes, "; "),
 		})
 	}
 	return renderMarkdown(table, 1)
 }
 
 func wideSummary(results []wide.Result, servers [2]contender) string {
-	var measured, slower, half, elsewhere int
+	var measured, slower, half int
+	limits := map[wide.Limit]int{}
 	for _, r := range results {
 		if r.Err != nil {
 			continue
@@ -127,11 +145,12 @@ func wideSummary(results []wide.Result, servers [2]contender) string {
 		}
 		if r.Share <= 0.5 {
 			half++
-		} else if r.WaitsElsewhere() {
-			elsewhere++
 		}
+		limits[r.Limit()]++
 	}
 	return fmt.Sprintf("Of %d operations, %d are slower on %s beyond the noise, and %d take at most half of the time "+
-		"of %s.\nIn %d of the other %d, the client or waiting (for an fsync or a timer) takes most of the time.",
-		measured, slower, servers[1].name, half, servers[0].name, elsewhere, measured-half)
+		"of %s.\nOf the other %d, %d cannot reach half. Their limit is the client in %d, the command itself in %d, "+
+		"an fsync in %d, and bcrypt in %d.",
+		measured, slower, servers[1].name, half, servers[0].name, measured-half, measured-limits[wide.NoLimit],
+		limits[wide.ClientLimit], limits[wide.CommandLimit], limits[wide.FsyncLimit], limits[wide.BcryptLimit])
 }

@@ -76,11 +76,12 @@ func TestWide(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	timed := map[string]bool{}
+	timed, floors := map[string]bool{}, map[string]wide.Floor{}
 	for _, r := range results {
 		if r.Err != nil {
 			t.Error(r)
 		}
+		floors[r.Name] = r.Floor
 		for _, used := range r.Used {
 			if cmd, _, err := command.Root().Find(strings.Fields(used)); err == nil {
 				used = commandName(cmd)
@@ -89,6 +90,25 @@ func TestWide(t *testing.T) {
 		}
 	}
 	checkCoverage(t, timed)
+	checkFloors(t, floors)
+}
+
+// checkFloors checks that the floor of an operation has only the parts that it needs.
+func checkFloors(t *testing.T, floors map[string]wide.Floor) {
+	for name, want := range map[string]struct{ fsync, bcrypt bool }{
+		"get, gRPC, many roles":    {},
+		"user get, gRPC, small":    {},
+		"put, HTTP, small":         {fsync: true},
+		"get, command, many roles": {bcrypt: true},
+		"user add, gRPC, small":    {fsync: true, bcrypt: true},
+	} {
+		if f, ok := floors[name]; !ok || f.Fsync > 0 != want.fsync || f.Bcrypt > 0 != want.bcrypt {
+			t.Errorf("%s has the floor %+v, want %+v", name, f, want)
+		}
+	}
+	if f := floors["snapshot restore, command, small"]; f.Client != 0 {
+		t.Errorf("a command that needs no server counts as a client: %+v", f)
+	}
 }
 
 func checkCoverage(t *testing.T, timed map[string]bool) {
@@ -140,18 +160,20 @@ func commandName(cmd *cobra.Command) string {
 
 func TestWideReport(t *testing.T) {
 	ms := func(a, b time.Duration) [2]time.Duration { return [2]time.Duration{a * 1e6, b * 1e6} }
+	floor := wide.Floor{Client: 2 * time.Millisecond, Fsync: 4 * time.Millisecond}
 	results := []wide.Result{
 		{Name: "get", Took: ms(10, 4), CPU: ms(9, 3), Share: 0.4, Low: 0.3, High: 0.5},
-		{Name: "put", Took: ms(10, 11), CPU: ms(2, 1), Share: 1.1, Low: 0.9, High: 1.2},
+		{Name: "put", Took: ms(10, 11), CPU: ms(2, 1), Share: 1.1, Low: 0.9, High: 1.2, Floor: floor},
 		{Name: "lock", Err: errors.New("no leader")},
 		{Name: "list", Took: ms(10, 20), CPU: ms(10, 20), Share: 2, Low: 1.9, High: 2.1},
 	}
 	servers := [2]contender{{name: "old"}, {name: "new"}}
-	want := `| list | 10.0 | 20.0 | 2.00 | 1.90 to 2.10 | 10.0 | 20.0 | SLOWER |
-| put | 10.0 | 11.0 | 1.10 | 0.90 to 1.20 | 2.00 | 1.00 | client or waiting |
-| get | 10.0 | 4.00 | 0.40 | 0.30 to 0.50 | 9.00 | 3.00 | |
+	want := `| list | 10.0 | 20.0 | 2.00 | 1.90 to 2.10 | 10.0 | 20.0 | - | - | - | SLOWER |
+| put | 10.0 | 11.0 | 1.10 | 0.90 to 1.20 | 2.00 | 1.00 | 2.00 | 4.00 | - | limit: fsync |
+| get | 10.0 | 4.00 | 0.40 | 0.30 to 0.50 | 9.00 | 3.00 | - | - | - | |
 Of 3 operations, 1 are slower on new beyond the noise, and 1 take at most half of the time of old.
-In 1 of the other 2, the client or waiting (for an fsync or a timer) takes most of the time.`
+Of the other 2, 1 cannot reach half.
+Their limit is the client in 0, the command itself in 0, an fsync in 1, and bcrypt in 0.`
 	got := wideTable(results, servers) + wideSummary(results, servers)
 	if !slices.Equal(strings.Fields(strings.SplitN(got, "\n", 3)[2]), strings.Fields(want)) {
 		t.Errorf("got\n%s\nwant, below the header\n%s", got, want)

@@ -14,6 +14,8 @@ type cost struct {
 	// cpu is that of the servers. It is approximate for short trials with a preparation, because the kernel reports the
 	// time of a running thread late.
 	cpu time.Duration
+	// client is the CPU time of the client.
+	client time.Duration
 }
 
 // pair has a batch of each program, with the same trials, one right after the other.
@@ -24,7 +26,7 @@ const (
 	minPairs = 6
 	// pairTime is short, so that both programs meet the same load of the machine.
 	pairTime = 30 * time.Millisecond
-	// After a first pair of slowPair, the effect of cold caches is negligible, so this pair counts.
+	// If the timed part of the first pair takes slowPair, the effect of cold caches is negligible, so it counts.
 	slowPair = 300 * time.Millisecond
 )
 
@@ -45,7 +47,7 @@ func compare(batch func(program, trials int) (cost, error), limit time.Duration,
 	if err != nil {
 		return nil, err
 	}
-	if once || took >= slowPair {
+	if once || first[0].took+first[1].took >= slowPair {
 		pairs = append(pairs, first)
 	}
 	trials := int(max(1, pairTime/max(took, time.Microsecond)))
@@ -62,11 +64,14 @@ func compare(batch func(program, trials int) (cost, error), limit time.Duration,
 // Result compares the programs for one operation. The times are medians.
 type Result struct {
 	Name string
+	// Command tells whether the operation is a process.
+	Command bool
 	// If Err is set, the result has no figures.
 	Err       error
 	Took, CPU [2]time.Duration
 	// Share is the median of the shares in all pairs. With a confidence of 95 %, it is between Low and High.
 	Share, Low, High float64
+	Floor            Floor
 	// Used lists the methods and the command lines that were timed on the second program.
 	Used []string
 }
@@ -87,6 +92,9 @@ func newResult(name string, pairs []pair, used map[string]bool, err error) Resul
 		r.Took[i] = time.Duration(median(sorted(func(p pair) float64 { return float64(p[i].took) })))
 		r.CPU[i] = time.Duration(median(sorted(func(p pair) float64 { return float64(p[i].cpu) })))
 	}
+	r.Floor.Client = time.Duration(median(sorted(func(p pair) float64 {
+		return float64(min(p[0].client, p[1].client, max(0, p[1].took-p[1].cpu)))
+	})))
 	shares := sorted(func(p pair) float64 { return float64(p[1].took) / float64(p[0].took) })
 	r.Share = median(shares)
 	r.Low, r.High = interval(shares)
@@ -95,10 +103,6 @@ func newResult(name string, pairs []pair, used map[string]bool, err error) Resul
 
 // Slower reports whether the second program is slower beyond the noise.
 func (r Result) Slower() bool { return r.Err == nil && r.Low > 1 }
-
-// WaitsElsewhere reports whether the second program's servers work for less than half of the time. The client, an
-// fsync or a timer then takes most of it.
-func (r Result) WaitsElsewhere() bool { return 2*r.CPU[1] < r.Took[1] }
 
 func (r Result) String() string {
 	if r.Err != nil {

@@ -1,6 +1,7 @@
 package wide
 
 import (
+	"context"
 	"errors"
 	"math"
 	"slices"
@@ -65,6 +66,57 @@ func TestSlowerOnlyBeyondTheNoise(t *testing.T) {
 	}
 }
 
+func TestClientCountsWithItsLowestEstimate(t *testing.T) {
+	for want, p := range map[time.Duration]pair{
+		30: {{took: 100, client: 30}, {took: 90, cpu: 10, client: 70}}, // our own client is wasteful
+		40: {{took: 100, client: 60}, {took: 90, cpu: 10, client: 40}},
+		20: {{took: 100, client: 60}, {took: 90, cpu: 70, client: 60}}, // the client works beside the server
+		0:  {{took: 100, client: 60}, {took: 90, cpu: 150, client: 60}},
+	} {
+		if got := newResult("get", []pair{p}, nil, nil).Floor.Client; got != want {
+			t.Errorf("%+v: the client counts with %v, want %v", p, got, want)
+		}
+	}
+}
+
+func TestLimit(t *testing.T) {
+	for _, c := range []struct {
+		Result
+		want Limit
+	}{
+		{Result{Share: 0.7, Floor: Floor{Client: 20, Fsync: 30}}, NoLimit},
+		{Result{Share: 0.7, Floor: Floor{Client: 21, Fsync: 30}}, FsyncLimit},
+		{Result{Share: 0.5, Floor: Floor{Client: 21, Fsync: 30}}, NoLimit},
+		{Result{Share: 0.7, Floor: Floor{Client: 31, Fsync: 30}}, ClientLimit},
+		{Result{Share: 0.7, Floor: Floor{Client: 60}, Command: true}, CommandLimit},
+		{Result{Share: 1, Floor: Floor{Client: 10, Fsync: 1, Bcrypt: 80}, Command: true}, BcryptLimit},
+	} {
+		c.Took[0] = 100
+		if got := c.Limit(); got != c.want {
+			t.Errorf("%v with %+v: the limit is %q, want %q", c.Share, c.Floor, got, c.want)
+		}
+	}
+}
+
+// A slow machine has spent seven of the ten minutes on the large store, and needs 0.2 s to tidy after each other job.
+func TestLateJobsShareTheRemainingTime(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		c := Config{Each: 400 * time.Millisecond}
+		if got := c.timeForJob(ctx, 500); got != c.Each {
+			t.Errorf("the first job gets %v, want %v", got, c.Each)
+		}
+		time.Sleep(7 * time.Minute)
+		for left := 400; left > 0; left-- {
+			time.Sleep(c.timeForJob(ctx, left) + 200*time.Millisecond)
+		}
+		if deadline, _ := ctx.Deadline(); time.Since(deadline) > time.Second {
+			t.Errorf("the last job ends %v after the deadline", time.Since(deadline))
+		}
+	})
+}
+
 func TestFailuresHaveNoTime(t *testing.T) {
 	s := &side{Cluster: &Cluster{CPU: func() (time.Duration, error) { return 0, nil }}}
 	timed := func(then func()) func(*trial) {
@@ -82,7 +134,7 @@ func TestFailuresHaveNoTime(t *testing.T) {
 		"has timed nothing": func(*trial) {},
 	} {
 		c := Config{Once: true}
-		r := c.measure(t.Context(), job{operation: operation{run: run}}, [2]*side{s, s})
+		r := c.measure(t.Context(), job{operation: operation{run: run}}, [2]*side{s, s}, 0)
 		if r.Err == nil || !strings.Contains(r.Err.Error(), message) || r.Share != 0 {
 			t.Errorf("got %v, want the error %q", r, message)
 		}

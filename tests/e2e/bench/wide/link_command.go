@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 )
 
 // command is a process that the clock includes. Its output goes to a pipe, as in a script.
@@ -17,6 +18,8 @@ type command struct {
 	t      *trial
 	cmd    *exec.Cmd
 	errors bytes.Buffer
+	// isClient is false for a command that does all the work itself.
+	isClient bool
 }
 
 func (t *trial) command(program string, args ...string) *command {
@@ -32,7 +35,9 @@ func (t *trial) ctl(args ...any) *command {
 	if t.tokens[t.user] != "" {
 		flags = append(flags, "--user", t.user+":"+password)
 	}
-	return t.command(t.Ctl, slices.Concat(flags, t.words(args))...)
+	c := t.command(t.Ctl, slices.Concat(flags, t.words(args))...)
+	c.isClient = true
+	return c
 }
 
 // utl returns a command of etcdutl or upkeepctl.
@@ -68,7 +73,7 @@ func (c *command) into(output io.Writer, status int) {
 	c.cmd.Stdout = output
 	c.t.clock.start()
 	err := c.cmd.Run()
-	c.t.clock.lap()
+	c.lap(time.Now())
 	if c.cmd.ProcessState.ExitCode() != status {
 		check(c.failed(cmp.Or(err, fmt.Errorf("exit status 0, want %d", status))))
 	}
@@ -93,12 +98,21 @@ func (c *command) during(wait func()) {
 	c.t.clock.start()
 	check(c.cmd.Start())
 	err := catch(wait)
-	c.t.clock.lap()
+	done := time.Now()
 	_ = c.cmd.Process.Kill() // it may have ended
 	_ = c.cmd.Wait()         // reports the kill
+	c.lap(done)
 	if err != nil {
 		check(c.failed(err))
 	}
+}
+
+func (c *command) lap(done time.Time) {
+	var cpu time.Duration
+	if state := c.cmd.ProcessState; state != nil && c.isClient {
+		cpu = state.UserTime() + state.SystemTime()
+	}
+	c.t.clock.lapOfCommand(done, cpu)
 }
 
 func (c *command) failed(err error) error {

@@ -4,16 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 )
 
@@ -116,6 +119,21 @@ func (t *trial) recentChanges() revisions {
 	return t.changed
 }
 
+// history returns the first revision of recentChanges for a watcher, after a random pause. etcd serves watchers that
+// are behind every 100 ms. Without the pause, a trial would begin just after this, and wait longer than a user does.
+func (t *trial) history() int64 {
+	first := t.recentChanges().first
+	time.Sleep(rand.N(100 * time.Millisecond))
+	return first
+}
+
+// wantStored checks that a key-value pair has its stored value.
+func (t *trial) wantStored(pair *mvccpb.KeyValue) {
+	i, found := slices.BinarySearch(t.keys, string(pair.Key))
+	want(found, true)
+	want(string(pair.Value), string(t.values[i]))
+}
+
 func (t *trial) revision() int64 {
 	return must(t.plain.Range(t.ctx, &pb.RangeRequest{Key: []byte(stored)})).Header.Revision
 }
@@ -177,11 +195,14 @@ func (t *trial) memberID(member int) uint64 { return t.status(member).Header.Mem
 // lead makes a member the leader, and waits until all know it.
 func (t *trial) lead(member int) {
 	id := t.memberID(member)
-	for i, m := range t.members {
-		if s := t.status(i); s.Leader == s.Header.MemberId && i != member {
-			must(m.MoveLeader(t.ctx, &pb.MoveLeaderRequest{TargetID: id}))
+	t.until(func() bool {
+		for i, m := range t.members {
+			if s := t.status(i); s.Leader == s.Header.MemberId && i != member {
+				must(m.MoveLeader(t.ctx, &pb.MoveLeaderRequest{TargetID: id}))
+			}
 		}
-	}
+		return t.status(member).Leader == id
+	})
 	t.awaitLeader(id)
 }
 

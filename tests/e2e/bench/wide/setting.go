@@ -9,7 +9,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// places is a set of settings.
+// places is a set of settings, with marks.
 type places int
 
 const (
@@ -22,6 +22,10 @@ const (
 
 	// notOverHTTP marks a call that has no path, that needs a dialog, or that takes seconds in the large store.
 	notOverHTTP
+	// durable marks an operation whose change must be on the disk before its answer.
+	durable
+	// withPassword marks an operation that sets or checks a password.
+	withPassword
 
 	everywhere = small | large | three | secure | roles | leases
 )
@@ -32,8 +36,9 @@ type setting struct {
 	name  string
 }
 
+// The large store has most of the slow operations. It comes first, so that the others can share the remaining time.
 var settings = []setting{
-	{small, "small"}, {large, "large"}, {three, "three members"},
+	{large, "large"}, {small, "small"}, {three, "three members"},
 	{secure, "TLS"}, {roles, "many roles"}, {leases, "many leases"},
 }
 
@@ -162,6 +167,9 @@ func permit(role, prefix string) *pb.AuthRoleGrantPermissionRequest {
 // tidy removes what an operation has left. The large store keeps its history, which is small beside its keys, and
 // takes etcd seconds to compact.
 func (t *trial) tidy() {
+	if t.place == three {
+		t.lead(1) // after an election, one program could serve the client from its leader
+	}
 	r := must(t.plain.DeleteRange(t.ctx, &pb.DeleteRangeRequest{Key: []byte(scratch), RangeEnd: end(scratch)}))
 	if r.Deleted > 0 && t.place != large {
 		must(t.plain.Compact(t.ctx, &pb.CompactionRequest{Revision: r.Header.Revision, Physical: true}))

@@ -129,12 +129,14 @@ func (s *side) batch(ctx context.Context, j job, trials int) (cost, error) {
 			one := t.clock.read()
 			sum.took += one.took
 			sum.cpu += one.cpu
+			sum.client += one.client
 		})
 		if err != nil {
 			return cost{}, fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
-	return cost{sum.took / time.Duration(trials), sum.cpu / time.Duration(trials)}, nil
+	n := time.Duration(trials)
+	return cost{sum.took / n, sum.cpu / n, sum.client / n}, nil
 }
 
 // trialTimeout only ends a trial that hangs.

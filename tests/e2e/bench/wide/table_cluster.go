@@ -15,12 +15,12 @@ var clusterCalls = []operation{
 	}},
 	{"snapshot", small | secure, (*trial).snapshot},
 	{"snapshot", large | notOverHTTP, (*trial).snapshot},
-	{"defragment", small | three, (*trial).defragment},
-	{"defragment", large | notOverHTTP, (*trial).defragment},
+	{"defragment", small | three | durable, (*trial).defragment},
+	{"defragment", large | notOverHTTP | durable, (*trial).defragment},
 	{"alarm list", small | three, func(t *trial) {
 		want(len(must(t.timed.Alarm(t.ctx, &pb.AlarmRequest{})).Alarms), 0)
 	}},
-	{"alarm disarm", small, func(t *trial) {
+	{"alarm disarm", small | durable, func(t *trial) {
 		r := t.raiseAlarm()
 		r.Action = pb.AlarmRequest_DEACTIVATE
 		only(must(t.timed.Alarm(t.ctx, r)).Alarms)
@@ -40,16 +40,16 @@ var clusterCalls = []operation{
 		r := must(t.timed.MemberList(t.ctx, &pb.MemberListRequest{Linearizable: true}))
 		want(len(r.Members), len(t.members))
 	}},
-	{"member add", small, func(t *trial) {
+	{"member add", small | durable, func(t *trial) {
 		must(t.timed.MemberAdd(t.ctx, &pb.MemberAddRequest{PeerURLs: []string{t.newPeerURL()}, IsLearner: true}))
 		t.removeLearner()
 	}},
-	{"member update", small, func(t *trial) {
+	{"member update", small | durable, func(t *trial) {
 		r := &pb.MemberUpdateRequest{ID: t.addLearner(), PeerURLs: []string{t.newPeerURL()}}
 		want(len(must(t.timed.MemberUpdate(t.ctx, r)).Members), 2)
 		t.removeLearner()
 	}},
-	{"member remove", small, func(t *trial) {
+	{"member remove", small | durable, func(t *trial) {
 		only(must(t.timed.MemberRemove(t.ctx, &pb.MemberRemoveRequest{ID: t.addLearner()})).Members)
 	}},
 }
@@ -58,6 +58,7 @@ func (t *trial) snapshot() {
 	size := 0
 	drain(must(t.timed.Snapshot(t.ctx, &pb.SnapshotRequest{})), func(r *pb.SnapshotResponse) { size += len(r.Blob) })
 	want(size%512, 32) // whole pages and a SHA-256
+	want(size > 25*len(t.keys), true)
 }
 
 func (t *trial) defragment() {

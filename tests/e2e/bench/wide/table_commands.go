@@ -24,27 +24,29 @@ var dataCommands = []operation{
 	{"get -w fields", small | large, func(t *trial) { t.getMany(`"Key" : `, 0, "-w", "fields") }},
 	{"get -w json", small | large, func(t *trial) { t.getMany(`{"key":`, 0, "-w", "json") }},
 	{"get -w protobuf", small | large, func(t *trial) { t.getMany(stored, 0, "-w", "protobuf") }},
-	{"put", small | large | three | secure | roles, func(t *trial) {
+	{"put", small | large | three | secure | roles | durable, func(t *trial) {
 		t.user = app
 		want(t.ctl("put", t.fresh(), "value").run(), "OK\n")
 	}},
-	{"put from the input", small, func(t *trial) {
+	{"put from the input", small | durable, func(t *trial) {
 		want(t.ctl("put", t.fresh()).withInput(string(t.letters[:500_000])).run(), "OK\n")
 	}},
-	{"del", small | large, func(t *trial) { want(t.ctl("del", "--prefix", t.fill(100, noLease)).run(), "100\n") }},
-	{"txn", small | large, func(t *trial) {
+	{"del", small | large | durable, func(t *trial) {
+		want(t.ctl("del", "--prefix", t.fill(100, noLease)).run(), "100\n")
+	}},
+	{"txn", small | large | durable, func(t *trial) {
 		var puts strings.Builder
 		for i := range txnOps {
 			fmt.Fprintf(&puts, "put %s %s\n", t.fresh(), t.values[i])
 		}
 		t.ctl("txn").withInput("\n" + puts.String() + "\n\n").prints("SUCCESS")
 	}},
-	{"lease grant", small, func(t *trial) {
+	{"lease grant", small | durable, func(t *trial) {
 		var id int64
 		must(fmt.Sscanf(t.ctl("lease", "grant", leaseSeconds).run(), "lease %x granted", &id))
 		t.revoke(id)
 	}},
-	{"lease revoke", small, func(t *trial) { t.ctl("lease", "revoke", hex(t.grant())).prints("revoked") }},
+	{"lease revoke", small | durable, func(t *trial) { t.ctl("lease", "revoke", hex(t.grant())).prints("revoked") }},
 	{"lease keep-alive", small, func(t *trial) {
 		t.ctl("lease", "keep-alive", "--once", hex(t.someLease())).prints("keepalived")
 	}},
@@ -52,13 +54,13 @@ var dataCommands = []operation{
 		want(strings.Count(t.ctl("lease", "timetolive", "--keys", hex(bigLease)).run(), "leased/"), t.keysOfBigLease)
 	}},
 	{"lease list", small | leases, func(t *trial) { want(countLines(t.ctl("lease", "list").run()), 1+t.leaseCount) }},
-	{"lock", small | three, func(t *trial) { t.ctl("lock", t.fresh(), "echo", "held").prints("held") }},
-	{"elect", small, func(t *trial) {
+	{"lock", small | three | durable, func(t *trial) { t.ctl("lock", t.fresh(), "echo", "held").prints("held") }},
+	{"elect", small | durable, func(t *trial) {
 		name := t.fresh()
 		want(t.ctl("elect", name, "proposal").lines(2), "proposal")
 		t.revoke(only(must(t.plain.Range(t.ctx, &pb.RangeRequest{Key: name, RangeEnd: end(name)})).Kvs).Lease)
 	}},
-	{"make-mirror of 100 keys", small, func(t *trial) {
+	{"make-mirror of 100 keys", small | durable, func(t *trial) {
 		from := t.fill(100, noLease)
 		to := t.fresh()
 		copies := t.watch(t.plain, &pb.WatchCreateRequest{Key: to, RangeEnd: end(to)})
@@ -88,17 +90,17 @@ var clusterCommands = []operation{
 		revision := t.write(t.fresh(), 1, noLease)
 		t.ctl("endpoint", "hashkv").prints(fmt.Sprint(", ", revision))
 	}},
-	{"compaction", small | large, func(t *trial) {
+	{"compaction", small | large | durable, func(t *trial) {
 		t.ctl("compaction", t.write([]byte(scratch), 100, noLease), "--physical").prints("compacted revision")
 	}},
-	{"defrag", small | large, func(t *trial) { t.ctl("defrag").prints("Finished defragmenting") }},
-	{"snapshot save", small | large, func(t *trial) {
+	{"defrag", small | large | durable, func(t *trial) { t.ctl("defrag").prints("Finished defragmenting") }},
+	{"snapshot save", small | large | durable, func(t *trial) {
 		path := t.freshPath()
 		t.ctl("snapshot", "save", path).prints("Snapshot saved")
 		check(os.Remove(path))
 	}},
 	{"alarm list", small, func(t *trial) { want(t.ctl("alarm", "list").run(), "") }},
-	{"alarm disarm", small, func(t *trial) {
+	{"alarm disarm", small | durable, func(t *trial) {
 		t.raiseAlarm()
 		t.ctl("alarm", "disarm").prints("NOSPACE")
 	}},
@@ -111,29 +113,31 @@ var clusterCommands = []operation{
 		t.awaitLeader(target)
 	}},
 	{"member list", small | three, func(t *trial) { want(countLines(t.ctl("member", "list").run()), len(t.members)) }},
-	{"member add", small, func(t *trial) {
+	{"member add", small | durable, func(t *trial) {
 		t.ctl("member", "add", "new", "--learner", "--peer-urls", t.newPeerURL()).prints("added")
 		t.removeLearner()
 	}},
-	{"member update", small, func(t *trial) {
+	{"member update", small | durable, func(t *trial) {
 		t.ctl("member", "update", hex(t.addLearner()), "--peer-urls", t.newPeerURL()).prints("updated")
 		t.removeLearner()
 	}},
-	{"member remove", small, func(t *trial) { t.ctl("member", "remove", hex(t.addLearner())).prints("removed") }},
+	{"member remove", small | durable, func(t *trial) {
+		t.ctl("member", "remove", hex(t.addLearner())).prints("removed")
+	}},
 }
 
 var fileCommands = []operation{
 	{"snapshot status", small | large, func(t *trial) {
 		t.utl("snapshot", "status", t.snapshotFile(), "-w", "json").prints(`"totalKey"`)
 	}},
-	{"snapshot restore", small | large, func(t *trial) { check(os.RemoveAll(t.restore())) }},
+	{"snapshot restore", small | large | durable, func(t *trial) { check(os.RemoveAll(t.restore())) }},
 	{"hashkv of a file", small | large, func(t *trial) {
 		dir := t.restore()
 		t.clock.restart()
 		t.utl("hashkv", filepath.Join(dir, "member", "snap", "db"), "-w", "json").prints(`"hash"`)
 		check(os.RemoveAll(dir))
 	}},
-	{"defrag of a directory", small | large, func(t *trial) {
+	{"defrag of a directory", small | large | durable, func(t *trial) {
 		dir := t.restore()
 		t.clock.restart()
 		t.utl("defrag", "--data-dir", dir).run()

@@ -14,7 +14,7 @@ import (
 // look for later writes or ended leases.
 var historyCommands = []operation{
 	{"watch --rev", small | large, func(t *trial) {
-		first := t.recentChanges().first
+		first := t.history()
 		last := t.ctl("watch", "--prefix", stored, "--rev", first).lines(3 * changedKeys)
 		want(last, string(t.values[t.written[changedKeys-1]]))
 	}},
@@ -26,7 +26,7 @@ var historyCommands = []operation{
 		}
 		want(strings.Count(diff(changes.first-1, changes.last), scratch), changedKeys)
 	}},
-	{"undo of a deletion of 1,000 keys", small | large, func(t *trial) {
+	{"undo of a deletion of 1,000 keys", small | large | durable, func(t *trial) {
 		prefix := t.fill(1000, noLease)
 		deletion := must(t.plain.DeleteRange(t.ctx, &pb.DeleteRangeRequest{Key: prefix, RangeEnd: end(prefix)}))
 		if t.Ours {

@@ -2,6 +2,7 @@ package wide
 
 import (
 	"bytes"
+	"slices"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
@@ -24,10 +25,15 @@ var readCalls = []operation{
 	{"range of all keys", large | notOverHTTP, func(t *trial) { t.list(t.span(len(t.keys))) }},
 	{"range as a stream", small | large | notOverHTTP, func(t *trial) {
 		got := 0
+		var last *mvccpb.KeyValue
 		drain(must(t.timed.RangeStream(t.ctx, allKeys(&pb.RangeRequest{}))), func(r *pb.RangeStreamResponse) {
-			got += len(r.RangeResponse.GetKvs())
+			if pairs := r.RangeResponse.GetKvs(); len(pairs) > 0 {
+				got += len(pairs)
+				last = pairs[len(pairs)-1]
+			}
 		})
 		want(got, len(t.keys))
+		t.wantStored(last)
 	}},
 	{"range without values", small | large, func(t *trial) {
 		r, n := t.span(20_000)
@@ -55,7 +61,7 @@ var readCalls = []operation{
 	}},
 	{"range, first 10 by value", small | large, func(t *trial) {
 		r := t.best(10, pb.RangeRequest_VALUE, pb.RangeRequest_ASCEND)
-		want(bytes.Compare(r[0].Value, t.someValue()) <= 0, true)
+		want(string(r[0].Value), string(slices.MinFunc(t.values, bytes.Compare)))
 	}},
 	{"range, changed since a revision", small | large, func(t *trial) {
 		t.list(allKeys(&pb.RangeRequest{MinModRevision: t.recentChanges().first}), changedKeys)
@@ -65,7 +71,9 @@ var readCalls = []operation{
 		for _, i := range t.written[:100] {
 			gets = append(gets, opGet([]byte(t.keys[i])))
 		}
-		only(t.txn(&pb.TxnRequest{Success: gets})[99].GetResponseRange().GetKvs())
+		for _, r := range t.txn(&pb.TxnRequest{Success: gets}) {
+			t.wantStored(only(r.GetResponseRange().GetKvs()))
+		}
 	}},
 	{"txn that compares a range", small | large, func(t *trial) {
 		r, _ := t.span(20_000)
@@ -78,22 +86,24 @@ var readCalls = []operation{
 }
 
 var writeCalls = []operation{
-	{"put", everywhere, func(t *trial) { t.put(&pb.PutRequest{Key: t.fresh(), Value: t.someValue()}) }},
-	{"put with a lease", small | leases, func(t *trial) {
+	{"put", everywhere | durable, func(t *trial) { t.put(&pb.PutRequest{Key: t.fresh(), Value: t.someValue()}) }},
+	{"put with a lease", small | leases | durable, func(t *trial) {
 		t.put(&pb.PutRequest{Key: t.fresh(), Value: t.someValue(), Lease: t.someLease()})
 	}},
-	{"put with the previous value", small | large, func(t *trial) {
+	{"put with the previous value", small | large | durable, func(t *trial) {
 		key, value := t.someKey()
 		r := t.put(&pb.PutRequest{Key: key, Value: value, PrevKv: true})
 		want(string(r.PrevKv.GetValue()), string(value))
 	}},
-	{"put of 500 kB", small | three | secure, func(t *trial) {
+	{"put of 500 kB", small | three | secure | durable, func(t *trial) {
 		t.put(&pb.PutRequest{Key: t.fresh(), Value: t.letters[:500_000]})
 	}},
-	{"delete", small | large | three, func(t *trial) { t.deleteAll(t.fill(1, noLease), 1, false) }},
-	{"delete 1,000 keys", small | large, func(t *trial) { t.deleteAll(t.fill(1000, noLease), 1000, false) }},
-	{"delete 1,000 keys with their values", small, func(t *trial) { t.deleteAll(t.fill(1000, noLease), 1000, true) }},
-	{"txn that compares and swaps", everywhere, func(t *trial) {
+	{"delete", small | large | three | durable, func(t *trial) { t.deleteAll(t.fill(1, noLease), 1, false) }},
+	{"delete 1,000 keys", small | large | durable, func(t *trial) { t.deleteAll(t.fill(1000, noLease), 1000, false) }},
+	{"delete 1,000 keys with their values", small | durable, func(t *trial) {
+		t.deleteAll(t.fill(1000, noLease), 1000, true)
+	}},
+	{"txn that compares and swaps", everywhere | durable, func(t *trial) {
 		key, value := t.someKey()
 		same := &pb.Compare{Key: key, Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: value}}
 		t.txn(&pb.TxnRequest{
@@ -101,11 +111,11 @@ var writeCalls = []operation{
 			Success: []*pb.RequestOp{opPut(key, value, noLease)}, Failure: []*pb.RequestOp{opGet(key)},
 		})
 	}},
-	{"txn of 128 puts", small | large | three | roles, func(t *trial) {
+	{"txn of 128 puts", small | large | three | roles | durable, func(t *trial) {
 		t.txn(&pb.TxnRequest{Success: t.puts(t.fresh(), txnOps, noLease)})
 	}},
-	{"compact", small | three, (*trial).compact},
-	{"compact", large | notOverHTTP, (*trial).compact},
+	{"compact", small | three | durable, (*trial).compact},
+	{"compact", large | notOverHTTP | durable, (*trial).compact},
 }
 
 var watchCalls = []operation{
@@ -132,20 +142,21 @@ var watchCalls = []operation{
 		check(stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{}}))
 		want(must(stream.Recv()).Header.GetRevision(), revision)
 	}},
-	{"watch, from a put to its event", small | large | three | secure | roles, func(t *trial) {
+	{"watch, from a put to its event", small | large | three | secure | roles | durable, func(t *trial) {
 		t.user = app
 		key := t.fresh()
 		stream := t.watch(t.timed, &pb.WatchCreateRequest{Key: key})
+		t.get(&pb.RangeRequest{}) // with HTTP, the watcher has taken the open connection
 		t.clock.restart()
 		t.put(&pb.PutRequest{Key: key, Value: t.someValue()})
 		wantEvents(stream, 1)
 	}},
 	{"watch, history", small | large, func(t *trial) {
-		r := &pb.WatchCreateRequest{Key: []byte(stored), RangeEnd: end(stored), StartRevision: t.recentChanges().first}
+		r := &pb.WatchCreateRequest{Key: []byte(stored), RangeEnd: end(stored), StartRevision: t.history()}
 		wantEvents(t.watch(t.timed, r), changedKeys)
 	}},
 	{"watch, history with previous values", small | large, func(t *trial) {
-		r := &pb.WatchCreateRequest{Key: []byte(stored), RangeEnd: end(stored), StartRevision: t.recentChanges().first}
+		r := &pb.WatchCreateRequest{Key: []byte(stored), RangeEnd: end(stored), StartRevision: t.history()}
 		r.PrevKv = true
 		wantEvents(t.watch(t.timed, r), changedKeys)
 	}},
@@ -158,11 +169,15 @@ func (t *trial) get(r *pb.RangeRequest) {
 	want(string(t.list(r, 1)[0].Value), string(value))
 }
 
-// list reads n keys as the user app.
+// list reads n stored keys as the user app.
 func (t *trial) list(r *pb.RangeRequest, n int) []*mvccpb.KeyValue {
 	t.user = app
 	pairs := must(t.timed.Range(t.ctx, r)).Kvs
 	want(len(pairs), n)
+	if n > 0 && !r.KeysOnly {
+		t.wantStored(pairs[0])
+		t.wantStored(pairs[n-1])
+	}
 	return pairs
 }
 

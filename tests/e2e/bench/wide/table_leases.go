@@ -7,13 +7,13 @@ import (
 )
 
 var leaseCalls = []operation{
-	{"lease grant", small | three | leases, func(t *trial) {
+	{"lease grant", small | three | leases | durable, func(t *trial) {
 		r := must(t.timed.LeaseGrant(t.ctx, &pb.LeaseGrantRequest{TTL: leaseSeconds}))
 		want(r.TTL, leaseSeconds)
 		t.revoke(r.ID)
 	}},
-	{"lease revoke", small | three | leases, func(t *trial) { t.revokeWith(1) }},
-	{"lease revoke with 1,000 keys", small | large, func(t *trial) { t.revokeWith(1000) }},
+	{"lease revoke", small | three | leases | durable, func(t *trial) { t.revokeWith(1) }},
+	{"lease revoke with 1,000 keys", small | large | durable, func(t *trial) { t.revokeWith(1000) }},
 	{"lease keep-alive", small | three | roles | leases, func(t *trial) {
 		stream := must(t.timed.LeaseKeepAlive(t.ctx))
 		check(stream.Send(&pb.LeaseKeepAliveRequest{ID: t.someLease()}))
@@ -50,23 +50,23 @@ func (t *trial) revokeWith(keys int) {
 }
 
 var lockCalls = []operation{
-	{"lock", small | large | three, func(t *trial) {
+	{"lock", small | large | three | durable, func(t *trial) {
 		name := t.fresh()
 		held := must(t.timed.Lock(t.ctx, &v3lockpb.LockRequest{Name: name, Lease: t.someLease()}))
 		wantText(string(held.Key), string(name))
 	}},
-	{"unlock", small | large | three, func(t *trial) {
+	{"unlock", small | large | three | durable, func(t *trial) {
 		name := t.fresh()
 		held := must(t.plain.Lock(t.ctx, &v3lockpb.LockRequest{Name: name, Lease: t.someLease()}))
 		must(t.timed.Unlock(t.ctx, &v3lockpb.UnlockRequest{Key: held.Key}))
 		want(t.count(name), 0)
 	}},
-	{"election campaign", small | large, func(t *trial) {
+	{"election campaign", small | large | durable, func(t *trial) {
 		lease := t.someLease()
 		r := must(t.timed.Campaign(t.ctx, &v3electionpb.CampaignRequest{Name: t.fresh(), Lease: lease}))
 		want(r.Leader.GetLease(), lease)
 	}},
-	{"election proclaim", small | large, func(t *trial) {
+	{"election proclaim", small | large | durable, func(t *trial) {
 		leader := t.elect()
 		r := must(t.timed.Proclaim(t.ctx, &v3electionpb.ProclaimRequest{Leader: leader, Value: []byte("second")}))
 		want(r.Header.GetRevision(), leader.Rev+1)
@@ -79,7 +79,7 @@ var lockCalls = []operation{
 		stream := must(t.timed.Observe(t.ctx, &v3electionpb.LeaderRequest{Name: t.elect().Name}))
 		want(string(must(stream.Recv()).Kv.GetValue()), "first")
 	}},
-	{"election resign", small | large, func(t *trial) {
+	{"election resign", small | large | durable, func(t *trial) {
 		leader := t.elect()
 		must(t.timed.Resign(t.ctx, &v3electionpb.ResignRequest{Leader: leader}))
 		want(t.count(leader.Name), 0)

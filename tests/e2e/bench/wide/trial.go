@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/support/proctime"
 )
 
 // trial is one execution of an operation.
@@ -29,16 +32,36 @@ type stopwatch struct {
 	// The CPU time counts until the call of settle. It thus includes work that the servers do right after their answer.
 	cpuBefore, cpu time.Duration
 	settled        bool
+	// client is the CPU time of the clients until the last lap: that of this process, or that of commands.
+	client, ownBefore time.Duration
 }
 
 func (s *stopwatch) start() {
 	if s.began.IsZero() {
 		s.cpuBefore = must(s.servers())
+		s.ownBefore = ownCPU()
 		s.began = time.Now()
 	}
 }
 
-func (s *stopwatch) lap() { s.ended = time.Now() }
+// lap follows an answer that this process has received.
+func (s *stopwatch) lap() {
+	s.ended = time.Now()
+	s.client = ownCPU() - s.ownBefore
+}
+
+// lapOfCommand follows a command that has done its work at a certain time, with this CPU time as a client.
+func (s *stopwatch) lapOfCommand(done time.Time, client time.Duration) {
+	s.ended = done
+	s.client += client
+}
+
+func ownCPU() time.Duration {
+	used, _ := proctime.Of(self) // on a system without it, reading the time of the servers fails, too
+	return used
+}
+
+var self = os.Getpid()
 
 // restart discards the time so far.
 func (s *stopwatch) restart() { *s = stopwatch{servers: s.servers} }
@@ -55,7 +78,7 @@ func (s *stopwatch) read() cost {
 		check(errors.New("the operation has timed nothing"))
 	}
 	s.settle()
-	return cost{took: s.ended.Sub(s.began), cpu: s.cpu}
+	return cost{took: s.ended.Sub(s.began), cpu: s.cpu, client: s.client}
 }
 
 // failure is the value of the panic with which a trial ends at its first error, as a test does with t.Fatal. Returning
@@ -116,10 +139,11 @@ func only[T any](list []T) T {
 	return list[0]
 }
 
-// until waits for a condition.
+// until waits for a condition, as long as all members run.
 func (t *trial) until(reached func() bool) {
 	for !reached() {
 		check(t.ctx.Err())
+		must(t.CPU())
 		time.Sleep(2 * time.Millisecond)
 	}
 }
