@@ -19,6 +19,7 @@ import (
 // crossOrigin keeps the pages of other sites from calling the API, and adds the CORS headers for those that may.
 func (c Config) crossOrigin(next http.Handler) http.Handler {
 	protection := http.NewCrossOriginProtection()
+	const remedy = "to allow it, add its origin to --cors, always with the port, as in https://app.example:443"
 	var logged atomic.Int64 // the minute of the last log line, because a page can repeat its calls endlessly
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -29,11 +30,9 @@ func (c Config) crossOrigin(next http.Handler) http.Handler {
 			h.Set("Access-Control-Allow-Headers", "accept, content-type, authorization")
 		} else if c.isForeignCall(protection, r) {
 			if minute := time.Now().Unix() / 60; logged.Swap(minute) != minute {
-				c.Logger.Warn("refused a web page; to allow it, add its origin to --cors",
-					zap.String("origin", r.Header.Get("Origin")))
+				c.Logger.Warn("refused a web page; "+remedy, zap.String("origin", r.Header.Get("Origin")))
 			}
-			http.Error(w, "the pages of this site may not call the API; to allow it, add its origin to --cors",
-				http.StatusForbidden)
+			http.Error(w, "the pages of this site may not call the API; "+remedy, http.StatusForbidden)
 			return
 		}
 		if r.Method == http.MethodOptions {

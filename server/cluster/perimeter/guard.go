@@ -158,9 +158,13 @@ func (g *Guard) CheckClient(ctx context.Context, address string) error {
 
 func (g *Guard) guardsClients() bool { return g.Settings.OwnClientsOnly && !g.HasUsers() }
 
+// remedies says how to admit other clients. A member with a config file would ignore the flag.
 func (g *Guard) remedies() string {
-	return fmt.Sprintf("enable authentication on a member, or admit everybody with --listen-client-urls %s",
-		&g.Settings.ListenClientURLs[0])
+	setting := fmt.Sprintf("--listen-client-urls %s", &g.Settings.ListenClientURLs[0])
+	if g.Settings.File != "" {
+		setting = fmt.Sprintf("`listen-client-urls: %s` in the config file", &g.Settings.ListenClientURLs[0])
+	}
+	return "enable authentication on a member, or admit everybody with " + setting
 }
 
 // RefusedClients returns the addresses of the clients that were refused in the last minute, and would still be.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -124,6 +126,26 @@ func TestChoicesOfTheOperator(t *testing.T) {
 				t.Errorf("%s: a stranger may use %q, want %q", flags, got, want)
 			}
 		})
+	}
+}
+
+func TestRemedyWorksWithAConfigFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "upkeep.yaml")
+	refusal := func(content string) (err error) {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		virtual.Test(t, func(t *testing.T) {
+			err = start(t, "--config-file", path).CheckClient(t.Context(), stranger)
+		})
+		return err
+	}
+	parts := strings.Split(fmt.Sprint(refusal("name: m1\n")), "`")
+	if len(parts) != 3 {
+		t.Fatalf("the refusal %q has no line for the config file", parts)
+	}
+	if err := refusal("name: m1\n" + parts[1]); err != nil {
+		t.Errorf("with %q, a client still gets: %v", parts[1], err)
 	}
 }
 

@@ -142,7 +142,8 @@ func refusedClients(members []*schedulepb.Figures) string {
 		hosts = append(hosts[:mostNamed], english.Plural(len(hosts)-mostNamed, "other machine", ""))
 	}
 	return fmt.Sprintf("clients on %s are refused, because a cluster without users serves only its own machines: if "+
-		"they are yours, enable authentication, or admit everybody with --listen-client-urls",
+		"they are yours, enable authentication, or admit everybody with --listen-client-urls, which belongs in "+
+		"the config file if there is one",
 		english.WordSeries(hosts, "and"))
 }
 
