@@ -498,3 +498,52 @@ func BenchmarkSmallResponse(b *testing.B) {
 		}
 	})
 }
+
+// After a large read, its processor rests only if another large read waits for it.
+func TestRestAfterRead(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b, v := New(1000), &visits{}
+		b.processors = 1
+		first := <-v.request(t, b, Client{}, "a", 1)
+		time.Sleep(10 * time.Millisecond)
+		first.Send(1)
+		second := v.request(t, b, Client{}, "b", 1)
+		if got := v.take(); got != "[a b]" {
+			t.Fatalf("granted %s, although nothing has waited during the first read", got)
+		}
+		v.request(t, b, Client{}, "c", 1)
+		time.Sleep(10 * time.Millisecond)
+		(<-second).Send(1)
+		time.Sleep(9 * time.Millisecond)
+		if got := v.take(); got != "[]" {
+			t.Errorf("granted %s during the rest", got)
+		}
+		time.Sleep(time.Millisecond)
+		if got := v.take(); got != "[c]" {
+			t.Errorf("granted %s after the rest", got)
+		}
+	})
+}
+
+// A reservation doubles only while half of the budget stays free, and no request waits.
+func TestTryDouble(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b, v := newBudget(1000), &visits{}
+		check := func(r *Reservation, want bool, inUse int64) {
+			t.Helper()
+			if got := r.TryDouble(); got != want || b.Stats().Answers != inUse {
+				t.Fatalf("doubled: %v, with %d bytes in use; want %v and %d", got, b.Stats().Answers, want, inUse)
+			}
+		}
+		small := b.TryReserve(Client{}, 10)
+		check(small, false, 10)
+		small.Release()
+		r := <-v.request(t, b, Client{}, "a", 250)
+		check(r, true, 500)
+		check(r, false, 500)
+		r.Release()
+		r = <-v.request(t, b, Client{}, "b", 210)
+		v.request(t, b, Client{}, "c", 800)
+		check(r, false, 210)
+	})
+}

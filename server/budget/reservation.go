@@ -62,18 +62,33 @@ func (r *Reservation) FreeProcessor() {
 	r.freeProcessorLocked()
 }
 
+// TryDouble doubles the memory of a reservation whose size is only an estimate, and reports whether it has done so. It
+// does so only while memory is plentiful: no request waits, and half of the budget stays free. A reservation for a
+// small response never grows.
+func (r *Reservation) TryDouble() bool {
+	r.lock()
+	defer r.unlock()
+	b := r.budget
+	if r.granted == nil || b.line.len() > 0 || b.used()+r.bytes > b.total.Load()/2 {
+		return false
+	}
+	r.giveLocked(-r.bytes)
+	return true
+}
+
 // Send must be called when the response is complete. bytes is the size of the response. Send releases the memory that
 // was reserved beyond this size, and limits the time in which the client must receive the response. If the connection
 // closes, the rest of the memory is released, because grpc-go does not free data that it could not send.
 //
-// After a read of 10 ms, the processor stays reserved for another 10 ms. In this time, small requests that have arrived
-// during the read can run before the next large one. This shortens the longest waits of small requests by a fifth, and
-// does not reduce the throughput of large reads.
+// If other large reads wait after a read of 10 ms, the processor stays reserved for another 10 ms. In this time, small
+// requests that have arrived during the read can run before the next large one. This shortens their longest waits by a
+// fifth. If no large read waits, the processor is free at once, because a single stream would otherwise rest for half
+// of its time.
 func (r *Reservation) Send(bytes int64) {
 	r.lock()
 	defer r.unlock()
 	r.noteProgressLocked()
-	if took := r.progress.Sub(r.since); r.reading && took > 0 {
+	if took := r.progress.Sub(r.since); r.reading && took > 0 && r.budget.line.len() > 0 {
 		time.AfterFunc(took, r.FreeProcessor)
 	} else {
 		r.freeProcessorLocked()

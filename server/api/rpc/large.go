@@ -179,6 +179,9 @@ func (s *service) waitAndRead(ctx context.Context, who access, copies int64, r r
 		if waitErr != nil {
 			return nil, waitErr
 		}
+		if reserved.TryDouble() { // a read that exceeds its limit near the end would take twice as long
+			need *= 2
+		}
 		if _, err = r.read(ctx, need); err == nil {
 			return reserved, nil
 		}

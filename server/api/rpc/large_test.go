@@ -154,6 +154,39 @@ func TestLargeAnswers(t *testing.T) {
 	check("delete", int(deleted.Deleted), err)
 }
 
+// underestimating is a fake whose estimates are a third too low. It counts its reads.
+type underestimating struct {
+	measured
+	reads *atomic.Int64
+}
+
+func (u underestimating) EncodedRange(ctx context.Context, r *pb.RangeRequest, maxBytes int64, add func([]byte),
+) (*pb.RangeResponse, error) {
+	u.reads.Add(1)
+	resp, err := u.measured.EncodedRange(ctx, r, maxBytes, add)
+	if tooLarge, ok := err.(*mvcc.TooLargeError); ok {
+		tooLarge.Estimate -= tooLarge.Estimate / 3
+	}
+	return resp, err
+}
+
+// A low estimate makes a member read a large range again only if memory is short.
+func TestLowEstimate(t *testing.T) {
+	for total, want := range map[int64]int64{20 << 20: 2, 1 << 20: 4} {
+		f := newFake()
+		kv, deps := underestimating{measured{f}, new(atomic.Int64)}, f.deps()
+		deps.KV, deps.LimitedKV, deps.Budget = kv, kv, budget.New(total)
+		h := startWith(t, f, deps, Options{})
+		h.put("k", strings.Repeat("v", 500_000))
+		got := must(h.client().Get(h.ctx, "k", clientv3.WithPrefix()))(t)
+		if len(got.Kvs) != 1 || kv.reads.Load() != want {
+			t.Errorf("budget of %d bytes: %d keys after %d reads, want 1 after %d",
+				total, len(got.Kvs), kv.reads.Load(), want)
+		}
+		awaitReturned(t, deps.Budget)
+	}
+}
+
 // The response to a transaction that reads single keys must wait for memory, too, if the values are large. While the first one waits, there
 // is no spare memory for the others, so they wait before they are applied.
 func TestTransactionOnLargeValue(t *testing.T) {
@@ -388,7 +421,7 @@ func TestManySmallReads(t *testing.T) {
 		}
 		synctest.Wait()
 		// The other requests are treated like large ones: each reserves memory, and needs a processor.
-		const reservedBytes = largeBytes + largeBytes/8
+		const reservedBytes = 2 * (largeBytes + largeBytes/8) // doubled, because memory is plentiful
 		stats := deps.Budget.Stats()
 		if n := slow.reading.Load() - stats.Answers/reservedBytes; n != stats.Total/10/largeBytes {
 			t.Errorf("%d responses are read without a reservation, want a tenth of the budget: %+v", n, stats)

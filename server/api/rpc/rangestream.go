@@ -207,6 +207,9 @@ func (w *walker) page(ctx context.Context, keys int64) (kvs []*mvccpb.KeyValue, 
 		if reserved, err = w.reserve(ctx, need); err != nil {
 			return nil, false, nil, err
 		}
+		if 2*need <= most && reserved.TryDouble() { // so that a few large values do not make it read the page again
+			need *= 2
+		}
 		kvs, more, err = reader.PageWithin(ctx, w.key, w.end, keys, w.keysOnly, need)
 		if err == nil {
 			return kvs, more, reserved, nil
