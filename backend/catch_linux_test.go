@@ -39,6 +39,12 @@ func TestFailedReadIsASuspicion(t *testing.T) {
 			v.Get(revKey(2))
 			v.ReportDamage(errors.New("the change is missing"))
 		},
+		"get all": func(b *Backend) {
+			v := b.View()
+			defer v.Close()
+			v.GetAll([][]byte{revKey(2)}, make([][]byte, 1))
+			v.ReportDamage(errors.New("the change is missing"))
+		},
 		"scan": func(b *Backend) {
 			v := b.View()
 			defer v.Close()

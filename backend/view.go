@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
@@ -96,6 +97,25 @@ func (v *View) Get(key []byte) []byte {
 		v.getFailed.Store(true)
 	}
 	return value
+}
+
+// GetAll sets values[i] to the result of Get for keys[i]. For many keys in a large file, it is faster.
+func (v *View) GetAll(keys, values [][]byte) {
+	v.mustBeOpen()
+	if v.shared == nil {
+		clear(values)
+		return
+	}
+	revisions := v.shared.buckets[schema.Key]
+	v.b.cold.Load(revisions, v.shared.file, keys...)
+	if dbfile.Catch(func() error { boltfile.FindAll(revisions, keys, values); return nil }) != nil {
+		clear(values) // Get records the fault, if it meets it too
+	}
+	for i, key := range keys {
+		if values[i] == nil {
+			values[i] = v.Get(key)
+		}
+	}
 }
 
 // Scan calls fn for the keys of bucket Key in [start,end), in ascending order. If end is nil, there

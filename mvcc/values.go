@@ -19,6 +19,9 @@ const (
 	// denseSpacing is the average distance between revisions below which it is faster to scan the file than to search
 	// for each revision.
 	denseSpacing = 4
+	// searchKeys is the number of revisions that are searched together. Their values stay in the processor's cache until
+	// they are checked.
+	searchKeys = 64
 	// pairBytes is the memory that a decoded pair takes in addition to its key and value.
 	pairBytes = int64(unsafe.Sizeof(mvccpb.KeyValue{}) + unsafe.Sizeof(uintptr(0)))
 	// usualPairBytes is a common size of small pairs.
@@ -31,6 +34,8 @@ type buffer struct {
 	keys  []byte   // the memory of the keys in found, after index.Peek
 	order []int32  // indexes in found of the pairs to read from the database; fetch sorts them by revision
 	raw   [][]byte // encoded pairs, in the order of found; they are valid until the view is closed
+
+	searched struct{ keys, values [searchKeys][]byte } // the arguments of View.GetAll
 }
 
 func (s *Store) buffer() *buffer { return s.buffers.Get().(*buffer) }
@@ -38,6 +43,7 @@ func (s *Store) buffer() *buffer { return s.buffers.Get().(*buffer) }
 func (s *Store) release(b *buffer) {
 	clear(b.found) // so that the pool keeps no keys in memory
 	clear(b.raw)
+	clear(b.searched.values[:])
 	s.buffers.Put(b)
 }
 
@@ -223,11 +229,24 @@ func (b *buffer) fetch(view *checkedView) error {
 			return view.damaged(err)
 		}
 	}
-	var at [revision.Len]byte
-	for ; next <= last; next++ {
-		i := b.order[next]
-		b.raw[i] = view.Get(revision.AppendKey(at[:0], rev(next), false))
-		if err := view.checkPair(&b.found[i], b.raw[i]); err != nil {
+	for group := range slices.Chunk(b.order[next:], searchKeys) {
+		if err := b.search(view, group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// search does the work of fetch for at most searchKeys positions, without a scan.
+func (b *buffer) search(view *checkedView, positions []int32) error {
+	keys, values := b.searched.keys[:len(positions)], b.searched.values[:len(positions)]
+	for n, i := range positions {
+		keys[n] = revision.AppendKey(keys[n][:0], b.found[i].Rev, false)
+	}
+	view.GetAll(keys, values)
+	for n, i := range positions {
+		b.raw[i] = values[n]
+		if err := view.checkPair(&b.found[i], values[n]); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@
 //   - Check and Walker find damaged pages, on which bbolt would panic.
 //   - ListFree stores the free list that a check has found, so that bbolt need not read the file again.
 //   - Loader writes a new file from sorted keys, and TakeSample helps to predict its size.
+//   - FindAll reads many scattered keys at once.
 //   - Counter and Show describe the pages for display.
 package boltfile
 

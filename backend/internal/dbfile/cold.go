@@ -24,10 +24,12 @@ type ColdReads struct {
 
 const coldSampleInterval = time.Second
 
-// Load prepares the read of a key, if the pages of the bucket's file may not be in memory.
-func (c *ColdReads) Load(bucket *bolt.Bucket, file *os.File, key []byte) {
+// Load prepares the read of some keys, if the pages of the bucket's file may not be in memory.
+func (c *ColdReads) Load(bucket *bolt.Bucket, file *os.File, keys ...[]byte) {
 	if bucket.Tx().Size() >= boltfile.LargeBytes && c.isCold(blocksRead) {
-		boltfile.LoadPath(bucket, file, key)
+		for _, key := range keys {
+			boltfile.LoadPath(bucket, file, key)
+		}
 	}
 }
 
