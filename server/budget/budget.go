@@ -79,6 +79,9 @@ func New(total int64) *Budget {
 // readers returns the number of processors that large reads may use.
 func readers() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
+// contestedLocked reports whether other large reads wait, or small requests have no processor of their own.
+func (b *Budget) contestedLocked() bool { return b.line.len() > 0 || runtime.GOMAXPROCS(0) == 1 }
+
 // Resize changes the size of the budget. It also reads the number of Go's processors again, which follows the limit of the cgroup. What is
 // already reserved stays reserved.
 func (b *Budget) Resize(total int64) {

@@ -499,30 +499,34 @@ func BenchmarkSmallResponse(b *testing.B) {
 	})
 }
 
-// After a large read, its processor rests only if another large read waits for it.
+// After a large read, its processor rests only if another large read waits, or if there is no other processor.
 func TestRestAfterRead(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		b, v := New(1000), &visits{}
-		b.processors = 1
-		first := <-v.request(t, b, Client{}, "a", 1)
-		time.Sleep(10 * time.Millisecond)
-		first.Send(1)
-		second := v.request(t, b, Client{}, "b", 1)
-		if got := v.take(); got != "[a b]" {
-			t.Fatalf("granted %s, although nothing has waited during the first read", got)
-		}
-		v.request(t, b, Client{}, "c", 1)
-		time.Sleep(10 * time.Millisecond)
-		(<-second).Send(1)
-		time.Sleep(9 * time.Millisecond)
-		if got := v.take(); got != "[]" {
-			t.Errorf("granted %s during the rest", got)
-		}
-		time.Sleep(time.Millisecond)
-		if got := v.take(); got != "[c]" {
-			t.Errorf("granted %s after the rest", got)
-		}
-	})
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, c := range []struct {
+		processors int
+		waits      bool
+		rest       time.Duration
+	}{{2, false, 0}, {2, true, 10 * time.Millisecond}, {1, false, 10 * time.Millisecond}} {
+		runtime.GOMAXPROCS(c.processors)
+		virtual.Test(t, func(t *testing.T) {
+			b, v := New(1000), &visits{}
+			first := <-v.request(t, b, Client{}, "a", 1)
+			var next <-chan *Reservation
+			if c.waits {
+				next = v.request(t, b, Client{}, "b", 1)
+			}
+			time.Sleep(10 * time.Millisecond)
+			first.Send(1)
+			sent := time.Now()
+			if !c.waits {
+				next = v.request(t, b, Client{}, "b", 1)
+			}
+			<-next
+			if got := time.Since(sent); got != c.rest {
+				t.Errorf("%+v: the next read began after %v", c, got)
+			}
+		})
+	}
 }
 
 // A reservation doubles only while half of the budget stays free, and no request waits.

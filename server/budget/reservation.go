@@ -80,15 +80,14 @@ func (r *Reservation) TryDouble() bool {
 // was reserved beyond this size, and limits the time in which the client must receive the response. If the connection
 // closes, the rest of the memory is released, because grpc-go does not free data that it could not send.
 //
-// If other large reads wait after a read of 10 ms, the processor stays reserved for another 10 ms. In this time, small
-// requests that have arrived during the read can run before the next large one. This shortens their longest waits by a
-// fifth. If no large read waits, the processor is free at once, because a single stream would otherwise rest for half
-// of its time.
+// After a read of 10 ms, a contested processor stays reserved for another 10 ms. In this time, small requests that have
+// arrived during the read can run before the next large one. This shortens their longest waits by a fifth. Otherwise
+// the processor is free at once, so that a single stream does not rest for half of its time.
 func (r *Reservation) Send(bytes int64) {
 	r.lock()
 	defer r.unlock()
 	r.noteProgressLocked()
-	if took := r.progress.Sub(r.since); r.reading && took > 0 && r.budget.line.len() > 0 {
+	if took := r.progress.Sub(r.since); r.reading && took > 0 && r.budget.contestedLocked() {
 		time.AfterFunc(took, r.FreeProcessor)
 	} else {
 		r.freeProcessorLocked()
