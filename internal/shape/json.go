@@ -11,7 +11,12 @@ type JSON struct {
 	elements          int
 	inString, escaped bool
 	due               bool // whether the next value is an element of a list
+	inDigits          bool // whether the last character was a digit
+	exponent          bool
 }
+
+// HasExponent reports whether a number in the text so far has an exponent, or the beginning of one.
+func (j *JSON) HasExponent() bool { return j.exponent }
 
 // Check continues with the next part of the text. It returns ErrDepth or ErrElements if the current message exceeds a limit.
 func (j *JSON) Check(text []byte) error {
@@ -55,6 +60,8 @@ func (j *JSON) add(b byte) {
 	if j.due && b != ']' {
 		j.elements++
 	}
+	j.exponent = j.exponent || j.inDigits && (b == 'e' || b == 'E')
+	j.inDigits = '0' <= b && b <= '9'
 	depth := len(j.open)
 	j.due = b == '[' || b == ',' && depth > 0 && j.open[depth-1] == '['
 	switch {

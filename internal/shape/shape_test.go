@@ -32,6 +32,15 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+func TestExponent(t *testing.T) {
+	for text, want := range map[string]bool{`[1e]`: true, `[0.5E+3,1]`: true, `[1,true,false,"1e5"]`: false} {
+		j := JSON{Limits: Limits{Depth: 2, Elements: 9}}
+		if err := j.Check([]byte(text)); err != nil || j.HasExponent() != want {
+			t.Errorf("%s: got %v and %v, want %v", text, j.HasExponent(), err, want)
+		}
+	}
+}
+
 func TestJSON(t *testing.T) {
 	for text, want := range map[string]error{
 		`{"a":[{"a":[]}]}`:                             nil,

@@ -11,7 +11,7 @@ import (
 
 // largeDecoder decodes a large body with a single message. The usual decoder scans the text twice and copies it several
 // times, only to find its end, which takes longer than the decoding itself. So it gets only the bodies that protojson
-// refuses, and decides on their errors.
+// refuses, and decides on their errors. It also gets those with an exponent, because protojson takes 1e for a number.
 func (m *marshaler) largeDecoder(b *body) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		var text bytes.Buffer
@@ -20,7 +20,8 @@ func (m *marshaler) largeDecoder(b *body) runtime.Decoder {
 			text.Grow(int(b.length) - text.Len() + bytes.MinRead)
 			_, err = text.ReadFrom(b)
 		}
-		if message, ok := v.(proto.Message); ok && m.UnmarshalOptions.Unmarshal(text.Bytes(), message) == nil {
+		message, ok := v.(proto.Message)
+		if ok && !b.shape.HasExponent() && m.UnmarshalOptions.Unmarshal(text.Bytes(), message) == nil {
 			return nil
 		}
 		return m.JSONPb.NewDecoder(io.MultiReader(&text, endedReader{cmp.Or(err, io.EOF)})).Decode(v)

@@ -188,6 +188,7 @@ func TestLargeBodyIsDecodedLikeSmall(t *testing.T) {
 		for _, body := range []string{
 			``, `null`, `{`, `{"key":"YQ=="`, `[]`, `key=1`, `{"key":1}`, `{"key":"YQ==",}`, `{"key":"YQ=="}`,
 			`{"key":"YQ==","unknown":[{}]}`, `{"key":"YQ=="} rest`, `{"key":"YQ=="}{"key":"YWI="}`,
+			`{"key":"YQ==","limit":1e}`, `{"key":"YQ==","unknown":[0.5E-]}`, `{"key":"YQ==","limit":1e1}`,
 		} {
 			wantCode, want := w.post("/v3/kv/range", body)
 			if code, got := w.post("/v3/kv/range", body+spaces); code != wantCode || got != want {
