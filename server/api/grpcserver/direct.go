@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"net"
@@ -65,25 +66,20 @@ func (d *directClient) Invoke(ctx context.Context, path string, request, reply a
 	// The handler needs its own goroutine, because it may outlast ctx, and the caller must not recover from its panics.
 	d.server.workers.start(k)
 	c := k.conn
-	var err error
 	select {
 	case <-k.done:
 	case <-ctx.Done():
-		err = asStatus(ctx.Err())
 	case <-c.lifetime.Done():
-		err = errStopped
 	}
-	var response mem.BufferSlice
 	c.mu.Lock()
-	if err == nil {
-		response, k.out.queue = k.out.queue, nil
-	}
+	returned, response := k.returned, k.out.queue
+	k.out.queue = nil
 	k.abortLocked()
 	c.unlockAndFree()
-	if err != nil {
-		return err
-	}
 	defer response.Free()
+	if !returned {
+		return cmp.Or(asStatus(ctx.Err()), errStopped)
+	}
 	if err := k.outcome(options); err != nil {
 		return err
 	}

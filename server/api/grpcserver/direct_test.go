@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"google.golang.org/grpc/credentials"
 )
 
 // countingConn counts the unary calls on an ordinary connection.
@@ -92,7 +93,7 @@ func TestDirectIsLikeOrdinary(t *testing.T) {
 						name, _ := grpc.Method(ctx)
 						client, _ := peer.FromContext(ctx)
 						_, forwards := metadata.FromOutgoingContext(ctx)
-						seen = fmt.Sprintln(name, client.Addr.Network(), forwards, Metadata(ctx, "token"),
+						seen = fmt.Sprintln(name, client.Addr.Network(), client.AuthInfo, forwards, Metadata(ctx, "token"),
 							metadata.ValueFromIncomingContext(ctx, "token"), Metadata(ctx, c.header))
 						var request []byte
 						err := get(&request)
@@ -103,6 +104,7 @@ func TestDirectIsLikeOrdinary(t *testing.T) {
 					},
 				}
 				ctx := metadata.AppendToOutgoingContext(t.Context(), "Token", "1", "token", "2")
+				ctx = peer.NewContext(ctx, &peer.Peer{AuthInfo: credentials.TLSInfo{}}) // must not reach the handler
 				if c.header != "" {
 					ctx = metadata.AppendToOutgoingContext(ctx, c.header, "1")
 				}
@@ -182,6 +184,27 @@ func TestGracefulStopAwaitsDirectCalls(t *testing.T) {
 		}
 		<-stopped
 	})
+}
+
+// lateContext delays a caller that begins to wait.
+type lateContext struct{ context.Context }
+
+func (c lateContext) Done() <-chan struct{} {
+	time.Sleep(time.Minute)
+	return c.Context.Done()
+}
+
+// A call for which GracefulStop has waited must get its response, even if Stop comes before the caller has taken it.
+func TestStopKeepsDirectResponse(t *testing.T) {
+	for range 20 { // the caller finds two channels ready, and picks one at random
+		withServer(t, Config{}, func(t *testing.T, h *harness) {
+			direct, _ := h.direct()
+			time.AfterFunc(time.Second, func() { h.server.GracefulStop(); h.server.Stop() })
+			if err := invoke(lateContext{t.Context()}, direct, "/t/Echo"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }
 
 func TestDirectCallsEvadeNoLimit(t *testing.T) {
