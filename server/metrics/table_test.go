@@ -55,3 +55,28 @@ func TestTablesInOtherScrapes(t *testing.T) {
 		}
 	}
 }
+
+// The tables bypass the encoder of the page, so they must fit each format and each escaping that a client can ask for.
+func TestTablesInAllFormats(t *testing.T) {
+	m := used()
+	for _, format := range []string{
+		"*/*", "text/plain;version=0.0.4", "text/plain;version=1.0.0", "application/openmetrics-text;version=1.0.0",
+		expfmt.ProtoFmt + "encoding=delimited",
+	} {
+		for _, escaping := range []string{"allow-utf-8", "underscores", "dots", "values"} {
+			page, request := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil)
+			request.Header.Set("Accept", format+";escaping="+escaping)
+			m.Handler().ServeHTTP(page, request)
+			for _, table := range m.tables() {
+				var want strings.Builder
+				encoder := expfmt.NewEncoder(&want, expfmt.Format(page.Header().Get("Content-Type")))
+				if err := encoder.Encode(table.appendTo(nil)[0]); err != nil {
+					t.Fatal(err)
+				}
+				if n := strings.Count(page.Body.String(), want.String()); n != 1 {
+					t.Errorf("%s with %s: the page has %s %d times", format, escaping, table.name, n)
+				}
+			}
+		}
+	}
+}
