@@ -341,6 +341,17 @@ func TestClientVersionsAreBounded(t *testing.T) {
 	}
 }
 
+func TestRemovedMemberHasNoTraffic(t *testing.T) {
+	m := used()
+	m.PeerSent(0xabc, 1)
+	m.PeerKnown(0xabc, false)
+	m.PeerReceiveFailed(0xabc)
+	page := scrape(m, "/metrics", expfmt.TypeTextPlain).Body.String()
+	if n := strings.Count(page, `"abc"`); n != 1 {
+		t.Errorf("%d series name the removed member; want only that of etcd_network_known_peers", n)
+	}
+}
+
 func TestHotPathsDoNotAllocate(t *testing.T) {
 	m := New(prometheus.NewRegistry(), true)
 	call := func() {

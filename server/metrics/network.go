@@ -82,6 +82,20 @@ func (n *networkMetrics) PeerRoundTrip(to uint64, d time.Duration) {
 // PeerKnown is called for each member of the cluster, including this one, and with false for each removed member.
 func (m *Metrics) PeerKnown(peer uint64, known bool) {
 	m.knownPeers.WithLabelValues(*m.member.Load(), memberLabel(peer)).Set(oneIf(known))
+	if !known {
+		m.hideTraffic(peer)
+	}
+}
+
+// hideTraffic removes the series of peerMetrics, which would let the page grow with each replaced member. The metrics
+// stay in the cache, so that a late message does not create them again.
+func (n *networkMetrics) hideTraffic(peer uint64) {
+	n.peer(peer)
+	label := memberLabel(peer)
+	for _, counters := range []*prometheus.CounterVec{n.sentBytes, n.sendFailures, n.receivedBytes, n.receiveFailures} {
+		counters.DeleteLabelValues(label)
+	}
+	n.roundTrip.DeleteLabelValues(label)
 }
 
 // PeerActive is called when the connection to a peer is established or lost.
