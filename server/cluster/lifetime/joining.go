@@ -29,12 +29,14 @@ func (s *Starter) startJoined(ctx context.Context) error {
 		defer stop() // the running member takes over
 		s.set = set
 	}
-	if machines, err := cfg.Machines(); err == nil { // otherwise, the log contains the addresses of the other members
+	if machines, err := cfg.Machines(); err == nil {
 		for _, m := range machines {
 			cfg.InitialCluster = append(cfg.InitialCluster, config.Member{
 				Name: config.MachineName(m, machines), PeerURLs: []string{cfg.PeerScheme() + "://" + m},
 			})
 		}
+	} else if s.set == nil { // a member with data starts, because its log contains the addresses of the others
+		s.Logger.Warn("until --join is corrected, this member knows only the members in its data", zap.Error(err))
 	}
 	if err := s.decideForcing(ctx); err != nil {
 		return err

@@ -85,6 +85,12 @@ func TestDifferentLists(t *testing.T) {
 	must(t, os.WriteFile(list, []byte("m1\nm2\nm3\n"), 0o600))
 	n.serves()
 	n.has("m1 m2 m3", "")
+
+	m2.Stop()
+	must(t, os.WriteFile(list, nil, 0o600))
+	m2.start("--join", list, anyClient)
+	m2.says("this member knows only the members in its data", list+" lists no machine")
+	m2.serves()
 }
 
 // A machine with the wrong secret neither founds nor joins a cluster.
