@@ -62,14 +62,14 @@ func TestBadInput(t *testing.T) {
 			"without this flag, the backups of all clusters are pruned\n"},
 		{args: "backup prune --dry-run --keep-age 30d --keep-bytes 1.5GiB --repository " + dir, code: exitOK},
 		{args: "limit set a --bytes 1,5GiB", code: exitBadArgs, want: `Error: --bytes "1,5GiB" is not a valid limit: ` +
-			"a comma may be a decimal point or group digits: write 1.5GiB or 1500GiB\n"},
+			"a comma may be a decimal point or group digits: write it like 1.5GiB or 1500GiB\n"},
 		{args: "limit set a --bytes -1", code: exitBadArgs, want: `Error: --bytes "-1" is not a valid limit: ` +
 			"it must not be negative; 0 removes it\n"},
 		{args: "backup prune --dry-run --keep-bytes 100 --repository " + dir, code: exitError,
 			want: `Error: invalid argument "100" for "--keep-bytes" flag: this means only 100 bytes: add a ` +
 				"unit, such as MiB or GiB\nRun 'upkeepctl backup prune --help' for usage.\n"},
 		{args: "backup prune --dry-run --keep-bytes 1,5GiB --repository " + dir, code: exitError, want: "Error: invalid argument \"1,5GiB\" for \"--keep-bytes\" flag: " +
-			"a comma may be a decimal point or group digits: write 1.5GiB or 1500GiB\nRun 'upkeepctl backup prune --help' for usage.\n"},
+			"a comma may be a decimal point or group digits: write it like 1.5GiB or 1500GiB\nRun 'upkeepctl backup prune --help' for usage.\n"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			var out, errOut bytes.Buffer
