@@ -52,13 +52,15 @@ func newStoppedMember(opts Options) *stoppedMember {
 func (m *stoppedMember) load(ctx context.Context, o *boot.Opened) error {
 	r := &m.state
 	r.Backend = o.Backend
-	images := peers.NewImages(m.dir.Snap, m.boot.Disk.Files(), m.cfg.RequestTimeout(), nil, m.logger)
+	files := m.boot.Disk.Files()
+	images := peers.NewImages(m.dir.Snap, files, m.cfg.RequestTimeout(), nil, m.logger)
 	err := r.Load(replica.Config{
 		MemberID: o.ID, ClusterID: o.ClusterID, MaxLearners: m.cfg.MaxLearners,
 		Store: mvcc.Config{
 			SkipCompactionHash: func() bool { return true }, // nobody can ask for it
 			Checkpoints: mvcc.Checkpoints{
-				Path: m.dir.IndexCheckpoint(), Shares: m.space.DataShares, Always: true, InPlace: m.boot.InPlace,
+				Path: m.dir.IndexCheckpoint(), Files: files, Shares: m.space.DataShares, Always: true,
+				InPlace: m.boot.InPlace,
 			},
 		},
 		Leases: lease.Config{MinTTL: m.cfg.MinLeaseSeconds()},
