@@ -83,9 +83,18 @@ func (s intervals) covers(key, end []byte) bool {
 // permissions is the union of the permissions of all roles of a user.
 type permissions struct{ read, write intervals }
 
+// compareRanges orders permissions by the beginning of their range, and then by its end. The end matters only for a
+// reversed range, which old versions of etcd have stored. But all members must allow the same writes even then.
+func compareRanges(a, b *authpb.Permission) int {
+	if order := bytes.Compare(a.Key, b.Key); order != 0 {
+		return order
+	}
+	return compareEnds(intervalOf(a.Key, a.RangeEnd).end, intervalOf(b.Key, b.RangeEnd).end)
+}
+
 // unionOf returns the union of permissions. It sorts its argument.
 func unionOf(granted []*authpb.Permission) *permissions {
-	slices.SortFunc(granted, func(a, b *authpb.Permission) int { return bytes.Compare(a.Key, b.Key) })
+	slices.SortFunc(granted, compareRanges)
 	p := &permissions{}
 	for _, g := range granted {
 		keys := intervalOf(g.Key, g.RangeEnd)

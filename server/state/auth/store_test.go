@@ -234,6 +234,21 @@ func TestCoverage(t *testing.T) {
 	}
 }
 
+// Old versions of etcd have stored ranges that end before they begin. Writes are checked when they are applied, so
+// members of all releases must draw the same conclusions from them: those from a sort by the beginning and the end.
+func TestUnionWithReversedRanges(t *testing.T) {
+	reversed := &authpb.Permission{Key: []byte("b"), RangeEnd: []byte("a")}
+	for _, end := range []string{"", "\x00", "c"} {
+		valid := &authpb.Permission{Key: []byte("b"), RangeEnd: []byte(end)}
+		want := fmt.Sprintf("%q", intervals{{reversed.Key, reversed.RangeEnd}, intervalOf(valid.Key, valid.RangeEnd)})
+		for _, granted := range [][]*authpb.Permission{{reversed, valid}, {valid, reversed}} {
+			if got := fmt.Sprintf("%q", unionOf(granted).read); got != want {
+				t.Errorf("%s, want %s", got, want)
+			}
+		}
+	}
+}
+
 func inside(s, key, end string) bool {
 	switch end {
 	case "":
