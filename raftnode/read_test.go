@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,6 +126,56 @@ func TestIsUpToDate(t *testing.T) {
 
 		c.must(leader.node.TransferLeadership(t.Context(), follower.id))
 		check("the former leader", leader, follower.id, false)
+	})
+}
+
+// The commit index of a new leader may lack writes that its predecessor has acknowledged. A follower's word does not
+// make up for that.
+func TestNewLeaderIsNotUpToDate(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		old, next := c.leader(), c.follower()
+		old.mustPut("a")
+		c.converge("a")
+		c.setDrop(func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgAppResp && m.GetTo() == next.id })
+		c.must(old.node.TransferLeadership(t.Context(), next.id))
+		if synctest.Wait(); next.node.IsUpToDate(old.id) {
+			t.Error("the leader is up to date before it has committed an entry of its term")
+		}
+		c.setDrop(nil)
+		next.mustPut("b")
+		if synctest.Wait(); !next.node.IsUpToDate(old.id) {
+			t.Error("the leader is not up to date after a write")
+		}
+	})
+}
+
+// IsUpToDate relies on this: when the vote of a member leaves, it names the former leader no more, and that leader has
+// stopped counting itself.
+func TestVoterHasForgottenItsLeader(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		old, next := c.leader(), c.follower()
+		old.mustPut("a")
+		c.converge("a")
+		nodes := map[uint64]*Node{}
+		for id, m := range c.members {
+			nodes[id] = m.node
+		}
+		var seen atomic.Int32
+		c.setDrop(func(m *raftpb.Message) bool {
+			if m.GetType() == raftpb.MsgVote || m.GetType() == raftpb.MsgVoteResp {
+				seen.Add(1)
+				if n := nodes[m.GetFrom()]; n.Lead() == old.id || m.GetFrom() == old.id && n.IsUpToDate(next.id) {
+					t.Errorf("%d has sent %v, and still relies on the former leader", m.GetFrom(), m.GetType())
+				}
+			}
+			return false
+		})
+		c.must(old.node.TransferLeadership(t.Context(), next.id))
+		if synctest.Wait(); seen.Load() != 4 {
+			t.Errorf("%d messages of the election, want two requests and two votes", seen.Load())
+		}
 	})
 }
 

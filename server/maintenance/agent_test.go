@@ -460,6 +460,28 @@ func TestPhasesAreReportedPromptly(t *testing.T) {
 	})
 }
 
+// The gap counts from the last report. So phases that are shorter than the gap do not postpone the next report.
+func TestShortPhasesPostponeNoReport(t *testing.T) {
+	withAgent(t, func(t *testing.T, f *fakeSchedule, _ *slowWorker, a *Agent) {
+		work := func(_ context.Context, _ *schedulepb.Task, progress func(string, int64, int64)) (
+			*schedulepb.Outcome, error,
+		) {
+			for i := range 10 {
+				progress([]string{"to", "fro"}[i%2], 0, 0)
+				time.Sleep(promptGap / 4)
+			}
+			if n := f.Now().Open.Reports; n != 2 {
+				t.Errorf("%d reports within two and a half gaps", n)
+			}
+			return nil, nil
+		}
+		asked := Asked{Kind: schedulepb.Kind_DEFRAG, Work: WorkerFunc(work), HasLeader: func() bool { return true }}
+		if _, err := a.Call(t.Context(), asked); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
 // When a run is cancelled, its open task is stopped.
 func TestRunIsCancelled(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
