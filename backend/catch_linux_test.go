@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func TestFailedReadIsASuspicion(t *testing.T) {
 		"get all": func(b *Backend) {
 			v := b.View()
 			defer v.Close()
-			v.GetAll([][]byte{revKey(2)}, make([][]byte, 1))
+			v.GetAll(slices.Repeat([][]byte{revKey(2)}, fewestSearched), make([][]byte, fewestSearched))
 			v.ReportDamage(errors.New("the change is missing"))
 		},
 		"scan": func(b *Backend) {

@@ -108,7 +108,8 @@ func (w *twins) readWhileRunning(t *testing.T, stop <-chan struct{}) {
 			if got == nil && main > int(w.floor.Load()) || got != nil && !bytes.Equal(got, valueOf(main, 0)) {
 				t.Errorf("revision %d of %d has the value %.40q", main, sealed, got)
 			}
-			keys, values := [][]byte{revKey(2), revKey(main), revKey(sealed)}, make([][]byte, 3)
+			keys := [][]byte{revKey(sealed), revKey(2), revKey(main / 2), revKey(main), revKey(sealed)}
+			values := make([][]byte, len(keys))
 			v.GetAll(keys, values)
 			for i, key := range keys {
 				if want := v.Get(key); !bytes.Equal(values[i], want) {

@@ -83,13 +83,8 @@ func (v *View) Get(key []byte) []byte {
 	if v.shared == nil {
 		return nil
 	}
-	if main, sub, _, ok := schema.ParseRevision(key); ok {
-		if value, found := v.open.get(main, sub, key); found {
-			return value
-		}
-		if value, found := v.committing.get(main, sub, key); found {
-			return value
-		}
+	if value, found := v.unwritten(key); found {
+		return value
 	}
 	v.b.cold.Load(v.shared.buckets[schema.Key], v.shared.file, key)
 	value, err := v.shared.lookUp(key)
@@ -99,17 +94,40 @@ func (v *View) Get(key []byte) []byte {
 	return value
 }
 
-// GetAll sets values[i] to the result of Get for keys[i]. For many keys in a large file, it is faster.
+// unwritten returns the value of a revision key in one of the two batches.
+func (v *View) unwritten(key []byte) (value []byte, found bool) {
+	main, sub, _, ok := schema.ParseRevision(key)
+	if !ok {
+		return nil, false
+	}
+	if value, found := v.open.get(main, sub, key); found {
+		return value, true
+	}
+	return v.committing.get(main, sub, key)
+}
+
+// fewestSearched is the number of keys from which boltfile.FindAll is faster than a search for each key.
+const fewestSearched = 3
+
+// GetAll sets values[i] to the result of Get for keys[i]. It is faster for many keys in ascending order.
 func (v *View) GetAll(keys, values [][]byte) {
 	v.mustBeOpen()
+	clear(values)
 	if v.shared == nil {
-		clear(values)
 		return
 	}
-	revisions := v.shared.buckets[schema.Key]
-	v.b.cold.Load(revisions, v.shared.file, keys...)
-	if dbfile.Catch(func() error { boltfile.FindAll(revisions, keys, values); return nil }) != nil {
-		clear(values) // Get records the fault, if it meets it too
+	inFile := len(keys) // the batches have the newest revisions, so their keys come last
+	for ; inFile > 0; inFile-- {
+		if values[inFile-1], _ = v.unwritten(keys[inFile-1]); values[inFile-1] == nil {
+			break
+		}
+	}
+	if inFile >= fewestSearched {
+		revisions, keys, values := v.shared.buckets[schema.Key], keys[:inFile], values[:inFile]
+		v.b.cold.Load(revisions, v.shared.file, keys...)
+		if dbfile.Catch(func() error { boltfile.FindAll(revisions, keys, values); return nil }) != nil {
+			clear(values) // Get records the fault, if it meets it too
+		}
 	}
 	for i, key := range keys {
 		if values[i] == nil {
