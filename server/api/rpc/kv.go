@@ -70,6 +70,8 @@ func (s *kvService) readRange(ctx context.Context, allowed access, r *pb.RangeRe
 			return int64(resp.SizeVT()), err
 		},
 		drop: func() { resp = nil },
+		// A sort estimates its size from the whole range, and a sorted stream keeps its reservation until the end.
+		tight: r.SortTarget != pb.RangeRequest_KEY,
 	})
 	if err != nil {
 		return nil, nil, err

@@ -124,6 +124,8 @@ type reading struct {
 	read func(ctx context.Context, maxBytes int64) (bytes int64, err error)
 	// drop releases the memory of the response that was read last.
 	drop func()
+	// tight forbids a reservation with memory to spare.
+	tight bool
 }
 
 // readWithin reads a response within the memory budget. If the response is large, or if there is no memory for it until the client
@@ -174,12 +176,16 @@ func (s *service) waitAndRead(ctx context.Context, who access, copies int64, r r
 	var need int64
 	for tooLarge := new(mvcc.TooLargeError); errors.As(err, &tooLarge); {
 		// The estimate is based on a part of the range. If it was too low, the next iteration uses a higher one.
-		need = max(tooLarge.Estimate+tooLarge.Estimate/8, need+need/4)
+		last := need
+		need = max(tooLarge.Estimate+tooLarge.Estimate/8, last+last/4)
+		if most := s.Budget.Largest() / copies; tooLarge.Estimate <= most && last < most {
+			need = min(need, most) // the margin alone is no reason to refuse the request
+		}
 		reserved, waitErr := s.reserveWhole(ctx, who, copies, need)
 		if waitErr != nil {
 			return nil, waitErr
 		}
-		if reserved.TryDouble() { // a read that exceeds its limit near the end would take twice as long
+		if !r.tight && reserved.TryDouble() { // a read that exceeds its limit near the end would take twice as long
 			need *= 2
 		}
 		if _, err = r.read(ctx, need); err == nil {

@@ -187,6 +187,61 @@ func TestLowEstimate(t *testing.T) {
 	}
 }
 
+// A sorted stream keeps its reservation until its client has received it. So it must not reserve memory to spare, for
+// which others would wait.
+func TestSortedStreamKeepsNoExcess(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		h, b := startLimited(t, 20<<20, 2000)
+		silent := h.silentClient()
+		silent.pause()
+		request := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortTarget: pb.RangeRequest_VALUE}
+		must(pb.NewKVClient(silent).RangeStream(h.ctx, request))(t)
+		synctest.Wait()
+		if s := b.Stats(); s.Answers < 2<<20 || s.Answers > 5<<20 {
+			t.Errorf("a stream of 2 MB and its encoding keep %d bytes", s.Answers)
+		}
+	})
+}
+
+// piecemeal is a fake that estimates a transaction as the store does: it knows only the range that exceeds the limit.
+type piecemeal struct{ measured }
+
+func (p piecemeal) ReadTxnWithin(ctx context.Context, r *pb.TxnRequest, maxBytes int64) (*pb.TxnResponse, error) {
+	resp, err := p.measured.ReadTxnWithin(ctx, r, maxBytes)
+	if tooLarge, ok := err.(*mvcc.TooLargeError); ok {
+		tooLarge.Estimate /= int64(len(r.Success))
+	}
+	return resp, err
+}
+
+// Whether a response is refused depends on its size, and not on the steps in which its reservation has grown.
+func TestLargestResponse(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const valueBytes = 50_000
+		f := newFake()
+		kv, deps := piecemeal{measured{f}}, f.deps()
+		deps.KV, deps.LimitedKV, deps.Budget = kv, kv, budget.New(0)
+		h := startWith(t, f, deps, Options{})
+		h.put("k", strings.Repeat("v", valueBytes))
+		for reads := int64(10); reads <= 24; reads++ {
+			request := &pb.TxnRequest{}
+			for range reads {
+				request.Success = append(request.Success, rangeOp(&pb.RangeRequest{Key: []byte("k")}))
+			}
+			for total := int64(2 << 20); total <= 3<<20; total += 256 << 10 {
+				deps.Budget.Resize(total)
+				want := codes.OK
+				if 2*reads*(valueBytes+50) > deps.Budget.Largest() {
+					want = codes.ResourceExhausted
+				}
+				if _, err := pb.NewKVClient(h.conn).Txn(h.ctx, request); status.Code(err) != want {
+					t.Errorf("%d reads with a budget of %d bytes: got %v, want %v", reads, total, err, want)
+				}
+			}
+		}
+	})
+}
+
 // The response to a transaction that reads single keys must wait for memory, too, if the values are large. While the first one waits, there
 // is no spare memory for the others, so they wait before they are applied.
 func TestTransactionOnLargeValue(t *testing.T) {
