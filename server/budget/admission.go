@@ -142,7 +142,7 @@ func (b *Budget) admitLocked() {
 		}
 		b.line.serve(r)
 		b.reading++
-		r.reading, r.since = true, time.Now()
+		r.reading, r.since, r.served = true, time.Now(), b.Served()
 		b.answers.Add(r.bytes)
 		b.reserved[r] = struct{}{}
 		close(r.granted)

@@ -48,6 +48,9 @@ type Client struct {
 // Invariants: the memory in use is the sum of the fields answers, unlisted, queues and kept. If requests wait, the
 // first one lacks either memory or a processor.
 type Budget struct {
+	// Served returns a number that grows with each request that the member serves. Set it before the first reservation.
+	Served func() int64
+
 	total    atomic.Int64 // size of the budget; Resize changes it
 	answers  atomic.Int64 // memory of the responses in reserved; changed only under mu
 	unlisted atomic.Int64 // memory of the other responses
@@ -70,6 +73,7 @@ type Budget struct {
 // New returns a budget of total bytes. Large reads may use half of Go's processors, but at least one.
 func New(total int64) *Budget {
 	b := &Budget{processors: readers(), reserved: make(map[*Reservation]struct{})}
+	b.Served = func() int64 { return 0 }
 	b.total.Store(total)
 	b.check = time.AfterFunc(math.MaxInt64, b.dropSlow)
 	b.check.Stop()
@@ -78,9 +82,6 @@ func New(total int64) *Budget {
 
 // readers returns the number of processors that large reads may use.
 func readers() int { return max(1, runtime.GOMAXPROCS(0)/2) }
-
-// contestedLocked reports whether other large reads wait, or small requests have no processor of their own.
-func (b *Budget) contestedLocked() bool { return b.line.len() > 0 || runtime.GOMAXPROCS(0) == 1 }
 
 // Resize changes the size of the budget. It also reads the number of Go's processors again, which follows the limit of the cgroup. What is
 // already reserved stays reserved.

@@ -505,8 +505,14 @@ func TestRestAfterRead(t *testing.T) {
 	for _, c := range []struct {
 		processors int
 		waits      bool
+		served     int64 // small requests during the read
 		rest       time.Duration
-	}{{2, false, 0}, {2, true, 10 * time.Millisecond}, {1, false, 10 * time.Millisecond}} {
+	}{
+		{processors: 2},
+		{processors: 2, waits: true, rest: 10 * time.Millisecond},
+		{processors: 2, served: 1, rest: 10 * time.Millisecond},
+		{processors: 1, rest: 10 * time.Millisecond},
+	} {
 		runtime.GOMAXPROCS(c.processors)
 		virtual.Test(t, func(t *testing.T) {
 			b, v := New(1000), &visits{}
@@ -516,6 +522,7 @@ func TestRestAfterRead(t *testing.T) {
 				next = v.request(t, b, Client{}, "b", 1)
 			}
 			time.Sleep(10 * time.Millisecond)
+			b.Served = func() int64 { return c.served }
 			first.Send(1)
 			sent := time.Now()
 			if !c.waits {

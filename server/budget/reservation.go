@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -21,6 +22,7 @@ type Reservation struct {
 	bytes   int64     // bytes not yet released
 	reading bool      // whether the request has a processor
 	since   time.Time // time at which the request received the processor
+	served  int64     // the value of Budget.Served at that time
 	// due is the time by which the client must have received the response; zero while nothing is being sent. progress
 	// is the time at which it last received a part.
 	due, progress time.Time
@@ -82,12 +84,12 @@ func (r *Reservation) TryDouble() bool {
 //
 // After a read of 10 ms, a contested processor stays reserved for another 10 ms. In this time, small requests that have
 // arrived during the read can run before the next large one. This shortens their longest waits by a fifth. Otherwise
-// the processor is free at once, so that a single stream does not rest for half of its time.
+// the processor is free at once, so that a stream on an idle member does not rest for half of its time.
 func (r *Reservation) Send(bytes int64) {
 	r.lock()
 	defer r.unlock()
 	r.noteProgressLocked()
-	if took := r.progress.Sub(r.since); r.reading && took > 0 && r.budget.contestedLocked() {
+	if took := r.progress.Sub(r.since); r.reading && took > 0 && r.contestedLocked() {
 		time.AfterFunc(took, r.FreeProcessor)
 	} else {
 		r.freeProcessorLocked()
@@ -100,6 +102,12 @@ func (r *Reservation) Send(bytes int64) {
 	if r.client.Lifetime != nil && r.bytes > 0 {
 		r.outlive = context.AfterFunc(r.client.Lifetime, r.Release)
 	}
+}
+
+// contestedLocked reports whether other large reads wait, or other requests have run beside this read. With a single
+// processor, they may not have had their turn yet.
+func (r *Reservation) contestedLocked() bool {
+	return r.budget.line.len() > 0 || r.budget.Served() != r.served || runtime.GOMAXPROCS(0) == 1
 }
 
 // Split moves a part of the memory to a new reservation, for a response that is sent in pieces. Reserving memory for each piece instead could
