@@ -505,12 +505,13 @@ func TestRestAfterRead(t *testing.T) {
 	for _, c := range []struct {
 		processors int
 		waits      bool
-		served     int64 // small requests during the read
+		served     int64 // during the read, which may count itself
 		rest       time.Duration
 	}{
 		{processors: 2},
 		{processors: 2, waits: true, rest: 10 * time.Millisecond},
-		{processors: 2, served: 1, rest: 10 * time.Millisecond},
+		{processors: 2, served: 1},
+		{processors: 2, served: 2, rest: 10 * time.Millisecond},
 		{processors: 1, rest: 10 * time.Millisecond},
 	} {
 		runtime.GOMAXPROCS(c.processors)

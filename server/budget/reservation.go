@@ -107,7 +107,8 @@ func (r *Reservation) Send(bytes int64) {
 // contestedLocked reports whether other large reads wait, or other requests have run beside this read. With a single
 // processor, they may not have had their turn yet.
 func (r *Reservation) contestedLocked() bool {
-	return r.budget.line.len() > 0 || r.budget.Served() != r.served || runtime.GOMAXPROCS(0) == 1
+	others := r.budget.Served() - r.served - 1 // a call may be counted before its response is encoded
+	return r.budget.line.len() > 0 || others > 0 || runtime.GOMAXPROCS(0) == 1
 }
 
 // Split moves a part of the memory to a new reservation, for a response that is sent in pieces. Reserving memory for each piece instead could
