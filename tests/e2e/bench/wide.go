@@ -42,7 +42,7 @@ func (b *bench) wide(ctx context.Context) error {
 			c.Programs[0].Ctl, c.Programs[1].Ctl)
 	}
 	if failed := slices.DeleteFunc(results, func(r wide.Result) bool { return r.Err == nil }); len(failed) > 0 {
-		err = errors.Join(err, fmt.Errorf("%d operations have failed: %s", len(failed), failed))
+		err = errors.Join(err, fmt.Errorf("%d operations have failed; the first is %s", len(failed), failed[0]))
 	}
 	return err
 }
