@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -13,10 +14,10 @@ import (
 	"time"
 )
 
-// TestMain runs the tests. If PORTUSE_HOLD is set, it only keeps a port in use: TestOtherProcess starts this test binary a second time in
+// TestMain runs the tests. If TCPPORT_HOLD is set, it only keeps a port in use: TestOtherProcess starts this test binary a second time in
 // this way. The second process inherits the listener as descriptor 3, closes its output to show that it runs, and exits when its input ends.
 func TestMain(m *testing.M) {
-	if os.Getenv("PORTUSE_HOLD") != "" {
+	if os.Getenv("TCPPORT_HOLD") != "" {
 		os.Stdout.Close()
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
@@ -53,8 +54,8 @@ func TestOtherProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	holder := exec.Command(os.Args[0], "holding-the-port")
-	holder.Args[0] = "portuse" // the error shortens a long command line
-	holder.Env = append(os.Environ(), "PORTUSE_HOLD=1")
+	holder.Args[0] = "holder" // the error shortens a long command line
+	holder.Env = append(os.Environ(), "TCPPORT_HOLD=1")
 	holder.ExtraFiles = []*os.File{file}
 	stdin, err := holder.StdinPipe()
 	if err != nil {
@@ -75,7 +76,7 @@ func TestOtherProcess(t *testing.T) {
 	var e *InUseError
 	command := "holding-the-port"
 	if runtime.GOOS != "linux" { // the other systems name only the program
-		command = "portuse"
+		command = filepath.Base(os.Args[0])
 	}
 	err = Explain(err, taken)
 	if !errors.As(err, &e) || e.PID != holder.Process.Pid || !strings.Contains(err.Error(), command) {
