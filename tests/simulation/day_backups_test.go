@@ -68,28 +68,28 @@ func (d *day) restoreAtRandom(h *linearizability.History) {
 	newest := slices.MaxFunc(inventory.Backups, byTime)
 	for range 3 {
 		at := oldest.TakenAt.Add(d.upTo(newest.TakenAt.Sub(oldest.TakenAt)))
-		if err := d.restoreTime(h, at); err != nil && !d.isOverwritten(inventory, at, err) {
+		afterTime := func(m *backup.Manifest) bool { return !m.TakenAt.Before(at) }
+		if err := d.restoreTime(h, at); err != nil && !d.isOverwritten(inventory, afterTime, err) {
 			d.t.Errorf("restoring %s: %v", timeOfDay(at), err)
 		}
 		rev := oldest.ToRevision + d.rng.Int64N(newest.ToRevision-oldest.ToRevision+1)
-		if err := d.restoreRevision(rev); err != nil {
+		afterRevision := func(m *backup.Manifest) bool { return rev < d.restoredAt && rev <= m.ToRevision }
+		if err := d.restoreRevision(rev); err != nil && !d.isOverwritten(inventory, afterRevision, err) {
 			d.t.Errorf("restoring revision %d: %v", rev, err)
 		}
 	}
 }
 
-// isOverwritten reports whether err refuses a time whose state the online restore has replaced before the next backup.
-func (d *day) isOverwritten(inventory *backup.Inventory, at time.Time, err error) bool {
-	next := slices.IndexFunc(inventory.Backups, func(m *backup.Manifest) bool { return !m.TakenAt.Before(at) })
+// isOverwritten reports whether err refuses a state that the online restore has replaced or skipped before the next
+// backup. isLater reports whether a backup was taken after this state.
+func (d *day) isOverwritten(inventory *backup.Inventory, isLater func(*backup.Manifest) bool, err error) bool {
+	next := slices.IndexFunc(inventory.Backups, isLater)
 	return errors.Is(err, backup.ErrNotHeld) && next >= 0 && inventory.Backups[next].Kind == backup.Full &&
 		inventory.Backups[next].FromRevision == d.restoredAt
 }
 
 func (d *day) restoreRevision(rev int64) error {
 	plan, err := d.keeper.repository.PlanRestore(d.t.Context(), backup.Target{Revision: rev})
-	if errors.Is(err, backup.ErrNotHeld) && d.beforeRestore < rev && rev < d.restoredAt {
-		return nil // the online restore has skipped this revision
-	}
 	if err != nil {
 		return err
 	}

@@ -40,8 +40,8 @@ type day struct {
 	*run
 	overseer *overseer
 	keeper   *keeper
-	// The online restore has continued at the revision restoredAt, after the revision beforeRestore.
-	beforeRestore, restoredAt int64
+	// restoredAt is the revision at which the online restore has continued.
+	restoredAt int64
 }
 
 func (r *run) day(plan replay.Plan) *linearizability.History {
