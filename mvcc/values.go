@@ -19,8 +19,8 @@ const (
 	// denseSpacing is the average distance between revisions below which it is faster to scan the file than to search
 	// for each revision.
 	denseSpacing = 4
-	// searchKeys is the number of revisions that are searched together. Their values stay in the processor's cache until
-	// they are checked.
+	// searchKeys is the number of revisions that are searched together. Their values stay in the processor's cache
+	// until they are checked.
 	searchKeys = 64
 	// pairBytes is the memory that a decoded pair takes in addition to its key and value.
 	pairBytes = int64(unsafe.Sizeof(mvccpb.KeyValue{}) + unsafe.Sizeof(uintptr(0)))

@@ -14,8 +14,9 @@ import (
 	"time"
 )
 
-// TestMain runs the tests. If TCPPORT_HOLD is set, it only keeps a port in use: TestOtherProcess starts this test binary a second time in
-// this way. The second process inherits the listener as descriptor 3, closes its output to show that it runs, and exits when its input ends.
+// TestMain runs the tests. If TCPPORT_HOLD is set, it only keeps a port in use: TestOtherProcess starts this
+// test binary a second time in this way. The second process inherits the listener as descriptor 3, closes its output
+// to show that it runs, and exits when its input ends.
 func TestMain(m *testing.M) {
 	if os.Getenv("TCPPORT_HOLD") != "" {
 		os.Stdout.Close()

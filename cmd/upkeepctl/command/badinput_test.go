@@ -69,7 +69,8 @@ func TestBadInput(t *testing.T) {
 			want: `Error: invalid argument "100" for "--keep-bytes" flag: this means only 100 bytes: add a ` +
 				"unit, such as MiB or GiB\nRun 'upkeepctl backup prune --help' for usage.\n"},
 		{args: "backup prune --dry-run --keep-bytes 1,5GiB --repository " + dir, code: exitError, want: "Error: invalid argument \"1,5GiB\" for \"--keep-bytes\" flag: " +
-			"a comma may be a decimal point or group digits: write it like 1.5GiB or 1500GiB\nRun 'upkeepctl backup prune --help' for usage.\n"},
+			"a comma may be a decimal point or group digits: write it like 1.5GiB or 1500GiB\n" +
+			"Run 'upkeepctl backup prune --help' for usage.\n"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			var out, errOut bytes.Buffer

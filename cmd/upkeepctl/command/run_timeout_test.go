@@ -44,7 +44,7 @@ func TestRecoveryEndsAtAFaultOrAtItsTimeout(t *testing.T) {
 		{"down", (*cluster.Member).Kill, time.Minute, []string{"does not answer"}},
 		{"commit", stalls(stall.Commit), time.Minute, []string{"cannot commit to its database", "check its disk"}},
 		{"copy", stalls(stall.Copy), 3 * time.Minute, []string{"did not finish in time", "is still open"}},
-		// The cause is the compaction, or with large pages a defragmentation, for which enough of them are already free.
+		// The cause is the compaction, or a defragmentation if large pages have left enough free space.
 		{"applier", stalls(stall.Applier), 3 * time.Minute, []string{"did not finish in time: "}},
 	} {
 		t.Run(story.name, func(t *testing.T) {

@@ -93,8 +93,9 @@ func TestDirectIsLikeOrdinary(t *testing.T) {
 						name, _ := grpc.Method(ctx)
 						client, _ := peer.FromContext(ctx)
 						_, forwards := metadata.FromOutgoingContext(ctx)
-						seen = fmt.Sprintln(name, client.Addr.Network(), client.AuthInfo, forwards, Metadata(ctx, "token"),
-							metadata.ValueFromIncomingContext(ctx, "token"), Metadata(ctx, c.header))
+						seen = fmt.Sprintln(name, client.Addr.Network(), client.AuthInfo, forwards,
+							Metadata(ctx, "token"), metadata.ValueFromIncomingContext(ctx, "token"),
+							Metadata(ctx, c.header))
 						var request []byte
 						err := get(&request)
 						if err == nil && c.handle != nil {
