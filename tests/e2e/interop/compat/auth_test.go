@@ -132,17 +132,11 @@ func (o *officer) avoidLowering(r *pb.AuthRoleGrantPermissionRequest) {
 	}
 }
 
-// closeEndangeredWatches closes the watch streams of ordinary users before a step that may take a permission away. Upkeep would cancel
-// their watchers, and etcd would not.
+// closeEndangeredWatches closes the watch streams from which a step may take the permission. Upkeep would cancel their
+// watchers, and etcd would not.
 func (p *pair) closeEndangeredWatches(st step) error {
-	switch st.req.(type) {
-	case *pb.AuthUserDeleteRequest, *pb.AuthUserRevokeRoleRequest, *pb.AuthRoleDeleteRequest, *pb.AuthRoleGrantPermissionRequest,
-		*pb.AuthRoleRevokePermissionRequest:
-	default:
-		return nil
-	}
 	for n, w := range p.ours.streams {
-		if w.user == "" || w.user == "root" {
+		if !endangers(st.req, w.user) {
 			continue
 		}
 		if err := p.closeWatch(n); err != nil {
@@ -150,6 +144,19 @@ func (p *pair) closeEndangeredWatches(st step) error {
 		}
 	}
 	return nil
+}
+
+func endangers(req proto.Message, user string) bool {
+	switch r := req.(type) {
+	case *pb.AuthEnableRequest: // a stream that was opened without authentication has no user
+		return true
+	case *pb.AuthUserChangePasswordRequest:
+		return user == r.Name
+	case *pb.AuthUserDeleteRequest, *pb.AuthUserRevokeRoleRequest, *pb.AuthRoleDeleteRequest,
+		*pb.AuthRoleGrantPermissionRequest, *pb.AuthRoleRevokePermissionRequest:
+		return user != "" && user != "root"
+	}
+	return false
 }
 
 // removeEmptyRanges removes each range end that is lower than its key. Such a range contains no key, and etcd sometimes
