@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
+	_ "github.com/upkeep-kv/upkeep/server" // links all services, for allMethods
 	"github.com/upkeep-kv/upkeep/tests/e2e/bench/wide"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -130,7 +131,7 @@ func checkCoverage(t *testing.T, timed map[string]bool) {
 	}
 }
 
-// allMethods returns the methods of all our services. The package command links them all.
+// allMethods returns the methods of all our services.
 func allMethods() (names []string) {
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
