@@ -514,6 +514,9 @@ func TestRestAfterRead(t *testing.T) {
 		{processors: 2, served: 2, rest: 10 * time.Millisecond},
 		{processors: 1, rest: 10 * time.Millisecond},
 	} {
+		if virtual.RaceDetector && c.processors > 1 {
+			continue // virtual time then uses only one; make test-processors runs these cases
+		}
 		runtime.GOMAXPROCS(c.processors)
 		virtual.Test(t, func(t *testing.T) {
 			b, v := New(1000), &visits{}
