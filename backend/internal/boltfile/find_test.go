@@ -3,7 +3,6 @@ package boltfile
 import (
 	"bytes"
 	"math/rand/v2"
-	"path/filepath"
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
@@ -12,12 +11,8 @@ import (
 // uneven returns a bucket with the even numbers below 2n as keys. Some values are empty, and some need overflow pages.
 // The key 10 is a bucket.
 func uneven(t *testing.T, n int) *bolt.Bucket {
-	db, err := bolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bolt.Options{NoSync: true, PageSize: 1024})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
-	err = db.Update(func(tx *bolt.Tx) error {
+	db := withSmallPages(t)
+	err := db.Update(func(tx *bolt.Tx) error {
 		bucket, err := tx.CreateBucket([]byte("key"))
 		for i := 0; i < 2*n && err == nil; i += 2 {
 			if i == 10 {
@@ -31,12 +26,7 @@ func uneven(t *testing.T, n int) *bolt.Bucket {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tx, err := db.Begin(false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { tx.Rollback() })
-	return tx.Bucket([]byte("key"))
+	return readKeys(t, db)
 }
 
 // FindAll must agree with bbolt in trees of each depth, for keys in any order, and for missing keys.

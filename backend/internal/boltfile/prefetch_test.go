@@ -17,11 +17,7 @@ func numberKey(n int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(
 
 // scattered returns a bucket with three levels, whose leaves are not in the order of their keys.
 func scattered(t *testing.T, keys int) (*bolt.Bucket, *os.File) {
-	path := filepath.Join(t.TempDir(), "db")
-	db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, PageSize: 1024})
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := withSmallPages(t)
 	for part := range slices.Chunk(rand.New(rand.NewPCG(1, 1)).Perm(keys), 200) {
 		err := db.Update(func(tx *bolt.Tx) error {
 			bucket, err := tx.CreateBucketIfNotExists([]byte("key"))
@@ -36,20 +32,32 @@ func scattered(t *testing.T, keys int) (*bolt.Bucket, *os.File) {
 			t.Fatal(err)
 		}
 	}
+	file, err := os.Open(db.Path())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { file.Close() })
+	return readKeys(t, db), file
+}
+
+// withSmallPages returns an empty database in which few keys make a deep tree.
+func withSmallPages(t *testing.T) *bolt.DB {
+	db, err := bolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bolt.Options{NoSync: true, PageSize: 1024})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+// readKeys returns the bucket "key" in a read transaction that lasts until the test ends.
+func readKeys(t *testing.T, db *bolt.DB) *bolt.Bucket {
 	tx, err := db.Begin(false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		file.Close()
-		tx.Rollback()
-		db.Close()
-	})
-	return tx.Bucket([]byte("key")), file
+	t.Cleanup(func() { tx.Rollback() })
+	return tx.Bucket([]byte("key"))
 }
 
 // Consecutive windows must list each leaf once, in the order of the keys.
