@@ -147,7 +147,7 @@ func (m *machine) whenHealthy(args ...string) {
 func (m *machine) try(args ...string) (string, error) {
 	m.network.t.Helper()
 	cmd := exec.Command("unshare", m.arguments(append([]string{proc.Build(m.network.t, "upkeepctl")}, args...)...)...)
-	cmd.Env = append(os.Environ(), "ETCDCTL_COMMAND_TIMEOUT=1m")
+	cmd.Env = append(os.Environ(), "ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_DIAL_TIMEOUT=1m")
 	var out []byte
 	var err error
 	m.space.Inside(func() { out, err = cmd.CombinedOutput() })
