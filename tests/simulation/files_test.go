@@ -153,7 +153,8 @@ func (r *run) spoilCheckpoint(m, other *cluster.Member) {
 	r.t.Helper()
 	r.kill(m)
 	source := oneOf(r.rng, m, other)
-	if data, err := os.ReadFile(checkpointFile(source)); err == nil && len(data) > 0 {
+	_, noFolder := os.Stat(filepath.Dir(checkpointFile(m))) // a member that has not joined yet has no files
+	if data, err := os.ReadFile(checkpointFile(source)); err == nil && len(data) > 0 && noFolder == nil {
 		r.note("%s loses its power, and finds a bad checkpoint from %s", m.Name, source.Name)
 		if source == m {
 			data[r.rng.IntN(len(data))] ^= 1 << r.rng.IntN(8)
