@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"encoding/base64"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -223,5 +225,76 @@ func TestRestoredClusterTakesItsUsersFile(t *testing.T) {
 		}
 		c.expect("guest", "g", getCart, rpctypes.ErrAuthFailed)
 		c.expect("root", "second", getCart, nil)
+	})
+}
+
+func TestUsersFileDoesNotBringBackALeakedPassword(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		_, err = root.UserDelete(ctx, "shop")
+		must(t, err)
+		_, err = root.RoleDelete(ctx, "users-file:shop")
+		must(t, err)
+		_, err = root.UserChangePassword(ctx, "root", "fresh")
+		must(t, err)
+		unchanged := func() {
+			t.Helper()
+			c.expect("shop", "first", getCart, rpctypes.ErrAuthFailed)
+			c.expect("root", "admin", getCart, rpctypes.ErrAuthFailed)
+			c.expect("root", "fresh", getCart, nil)
+		}
+		withGuest := strings.TrimSuffix(shopUsers, "}") + ", guest: {password-file: guest, read: [/shop/]}}"
+		c.write("guest", "g", "m0", "m1", "m2")
+		c.write("users", withGuest, "m0", "m1", "m2")
+		c.expect("guest", "g", getCart, nil)
+		unchanged()
+		c.Member(1).Restart()
+		unchanged()
+
+		root, err = c.logIn("root", "fresh")
+		must(t, err)
+		_, err = root.AuthDisable(ctx)
+		must(t, err)
+		c.Member(1).Restart()
+		unchanged()
+
+		c.write("shop", "second", "m0")
+		c.write("root", "third", "m0")
+		c.expect("shop", "second", getCart, nil)
+		c.expect("root", "third", getCart, nil)
+	})
+}
+
+func TestUsersFileAddsADeletedRoot(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		_, err = root.AuthDisable(ctx)
+		must(t, err)
+		_, err = root.UserDelete(ctx, "root")
+		must(t, err)
+		c.Member(1).Restart()
+		c.expect("", "", getCart, rpctypes.ErrUserEmpty)
+		c.expect("root", "admin", getCart, nil)
+	})
+}
+
+// A member has recorded a new password in the history, and has crashed before it could change the user.
+func TestUsersFileCompletesARecordedPassword(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		hash, err := bcrypt.GenerateFromPassword([]byte("second"), bcrypt.MinCost)
+		must(t, err)
+		version := "0000000099 " + base64.StdEncoding.EncodeToString(hash) + " password of shop"
+		read := clientv3.PermissionType(clientv3.PermRead)
+		_, err = root.RoleGrantPermission(ctx, "users-file-history", version, "", read)
+		must(t, err)
+		c.write("shop", "second", "m1")
+		c.expect("shop", "second", getCart, nil)
 	})
 }

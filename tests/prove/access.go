@@ -141,5 +141,11 @@ func accessMutations() []mutation {
 		old:     "if found && successor > marked {",
 		mutated: "if found && successor > marked && false {",
 		tests:   []suite{{"tests/cluster", "TestOldUsersFile"}},
+	}, {
+		what:    "users file: a start brings back a password that a client has changed",
+		pkg:     "server/state/usersfile",
+		old:     "if lacksRoot || !readHistory(k.Auth).hasUsed(v) {",
+		mutated: "if lacksRoot || !readHistory(k.Auth).hasUsed(v) || true {",
+		tests:   []suite{{"tests/cluster", "TestUsersFileDoesNotBringBackALeakedPassword"}},
 	}}
 }

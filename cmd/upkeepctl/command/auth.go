@@ -24,7 +24,7 @@ func newAuth(a *app) *cobra.Command {
 			return nil, err
 		}),
 		newAuthCommand(a, "disable", "Disables authentication", func(ctx context.Context, client *clientv3.Client) (any, error) {
-			fromFile := isFromFile(ctx, client, "root")
+			fromFile := hasUsersFile(ctx, client)
 			_, err := client.AuthDisable(ctx)
 			if err == nil && fromFile {
 				a.warnOfFile("remove this flag")

@@ -29,11 +29,7 @@ func newUser(a *app) *cobra.Command {
 			}),
 		newNamed(a, 1, "delete <user name>", "Deletes a user", "user delete command requires user name as its argument",
 			func(ctx context.Context, client *clientv3.Client, args []string) (any, error) {
-				fromFile := isFromFile(ctx, client, args[0])
 				resp, err := client.UserDelete(ctx, args[0])
-				if err == nil && fromFile {
-					a.warnOfFile("remove the user from the file")
-				}
 				return done((*pb.AuthUserDeleteResponse)(resp), err, "User %s deleted\n", args[0])
 			}),
 		newNamed(a, 2, "grant-role <user name> <role name>", "Grants a role to a user",
@@ -139,11 +135,7 @@ func newUserPasswd(a *app) *cobra.Command {
 			}
 			ctx, cancel := a.afterPrompt(ctx)
 			defer cancel()
-			fromFile := isFromFile(ctx, client, args[0])
 			resp, err := client.UserChangePassword(ctx, args[0], password)
-			if err == nil && fromFile {
-				a.warnOfFile("write the new password to the user's password file")
-			}
 			return done((*pb.AuthUserChangePasswordResponse)(resp), err, "Password updated\n")
 		})
 	cmd.Flags().BoolVar(&interactive, "interactive", true, "prompt for the password; if false, read it from standard input")

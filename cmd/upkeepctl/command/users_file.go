@@ -11,18 +11,14 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/phrases"
 )
 
-// This file warns of changes that a member with --users-file will undo. They are not refused: a leaked password must
-// be replaced at once, and the members may no longer have the flag.
+// This file warns of changes that a member with --users-file will undo. They are not refused: a permission may have to
+// end at once, and the members may no longer have the flag.
 
-// isFromFile reports whether a file of users has set up the user. Call it before a change, which may end the caller's
-// access. If the roles cannot be listed, the change will fail as well, and report the reason.
-func isFromFile(ctx context.Context, client *clientv3.Client, user string) bool {
-	mark := phrases.FileRolePrefix + user
-	if user == "root" { // every file has this user
-		mark = phrases.HistoryRole
-	}
+// hasUsersFile reports whether the cluster has applied a file of users. If the roles cannot be listed, the caller's
+// change will fail as well, and report the reason.
+func hasUsersFile(ctx context.Context, client *clientv3.Client) bool {
 	resp, err := client.RoleList(ctx)
-	return err == nil && slices.Contains(resp.Roles, mark)
+	return err == nil && slices.Contains(resp.Roles, phrases.HistoryRole)
 }
 
 // warnOfFile warns that a change does not last, and names the remedy.

@@ -37,9 +37,10 @@ func TestChangesThatTheUsersFileUndoes(t *testing.T) {
 			"user add anna:old", "user passwd anna --interactive=false", "user grant-role anna users-file:shop",
 			"user revoke-role anna users-file:shop", "user delete anna", "role add own", "role delete own")
 		expect(true, "root:old",
-			"user passwd shop --interactive=false", "role grant-permission users-file:shop read k",
-			"role revoke-permission users-file:shop /shop/ --prefix", "user revoke-role shop users-file:shop",
-			"user delete shop", "role delete users-file:shop", "user passwd root --interactive=false")
+			"role grant-permission users-file:shop read k", "role revoke-permission users-file:shop /shop/ --prefix",
+			"user revoke-role shop users-file:shop", "role delete users-file:shop")
+		expect(false, "root:old",
+			"user passwd shop --interactive=false", "user delete shop", "user passwd root --interactive=false")
 		expect(true, "root:new", "auth disable")
 	})
 }

@@ -31,6 +31,10 @@ import (
 //	the copy of m1 gets B        1:A 2:B      2            1            B is new, and is applied
 //	m2 returns with A            1:A 2:B      2            1            ignored: m2 has never had version 2
 //	the copy of m1 gets A again  1:A 2:B 3:A  3            1            applied: m1 has had version 2
+//
+// A version of a password is set only once, and then flagged as used. Otherwise, each start would undo `user passwd`
+// and `user delete`, and bring back a password that has leaked. The flag follows the change of the user, so any member
+// completes the work of one that has crashed in between. It is cleared when the file no longer has the user.
 
 const (
 	// historyRole is a role without users, whose permissions store the history. Members of earlier releases and of etcd replicate a role
@@ -55,11 +59,22 @@ type history []version
 //	0000000002 JDJhJDEwJHh...     password of root      bcrypt, as auth.Store.Hash returns it
 //
 // Members that record at the same time may use the same serial number, and may record the same password twice. Versions from before the
-// history began have the serial number 0.
+// history began have the serial number 0. The type of the permission is READWRITE for a used password, and else READ.
 type version struct {
 	key        string
 	serial     uint64
 	hash, part string
+	used       bool // whether the user has been given this password
+}
+
+// store returns the command that adds v to the history, or updates its flag.
+func (v version) store() *pb.InternalRaftRequest {
+	p := &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(v.key)}
+	if v.used {
+		p.PermType = authpb.Permission_READWRITE
+	}
+	grant := &pb.AuthRoleGrantPermissionRequest{Name: historyRole, Perm: p}
+	return &pb.InternalRaftRequest{AuthRoleGrantPermission: grant}
 }
 
 func readHistory(store *auth.Store) (h history) {
@@ -67,7 +82,8 @@ func readHistory(store *auth.Store) (h history) {
 	for _, p := range permissions {
 		if fields := strings.SplitN(string(p.Key), " ", 3); len(fields) == 3 {
 			if serial, err := strconv.ParseUint(fields[0], 10, 64); err == nil {
-				h = append(h, version{key: string(p.Key), serial: serial, hash: fields[1], part: fields[2]})
+				used := p.PermType == authpb.Permission_READWRITE
+				h = append(h, version{key: string(p.Key), serial: serial, hash: fields[1], part: fields[2], used: used})
 			}
 		}
 	}
@@ -81,6 +97,34 @@ func (h history) newest() version {
 		return version{}
 	}
 	return h[len(h)-1]
+}
+
+// password returns the latest version of a user's password, or the zero value if there is none.
+func (h history) password(user string) version {
+	for _, v := range slices.Backward(h) {
+		if v.part == passwordPart+user {
+			return v
+		}
+	}
+	return version{}
+}
+
+// hasUsed reports whether h has v with the flag used.
+func (h history) hasUsed(v version) bool {
+	v.used = true
+	return slices.Contains(h, v)
+}
+
+// release returns the commands that clear the flags of the users that the file no longer has. If such a user returns to
+// the file, it is added again, even with the same password.
+func (h history) release(users Users) (commands []*pb.InternalRaftRequest) {
+	for _, v := range h {
+		if _, stays := users[strings.TrimPrefix(v.part, passwordPart)]; v.used && !stays {
+			v.used = false
+			commands = append(commands, v.store())
+		}
+	}
+	return commands
 }
 
 // part is the list of users or a password, as the file of this member has it.
@@ -194,9 +238,7 @@ func (k Keeper) add(ctx context.Context, p part, serial uint64) (v version, err 
 		}
 	}
 	v.key = fmt.Sprintf("%010d %s %s", v.serial, v.hash, v.part)
-	return v, k.Propose(ctx, &pb.InternalRaftRequest{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{
-		Name: historyRole, Perm: &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(v.key)},
-	}})
+	return v, k.Propose(ctx, v.store())
 }
 
 var errConcurrentChange = errors.New("another member applies its file at the same time")
@@ -206,7 +248,7 @@ var errConcurrentChange = errors.New("another member applies its file at the sam
 func (k Keeper) ifHistoryUnchanged(h history) Keeper {
 	propose := k.Propose
 	k.Propose = func(ctx context.Context, command *pb.InternalRaftRequest) error {
-		if readHistory(k.Auth).newest() != h.newest() {
+		if readHistory(k.Auth).newest().key != h.newest().key {
 			return errConcurrentChange
 		}
 		return propose(ctx, command)

@@ -154,17 +154,20 @@ func (k Keeper) apply(ctx context.Context, users Users, mark *string) (err error
 		*mark = newest
 		k.writeMark(newest)
 	}
-	if err := k.ifHistoryUnchanged(h).match(ctx, users); err != nil {
+	if err := k.ifHistoryUnchanged(h).match(ctx, users, h); err != nil {
 		return err
 	}
 	return k.ifHistoryUnchanged(h).proposeAll(ctx, h.prune(parts))
 }
 
 // match proposes the commands that make the cluster match the file. If it does already, there are none, and the tokens of all users stay valid.
-func (k Keeper) match(ctx context.Context, users Users) error {
+func (k Keeper) match(ctx context.Context, users Users, h history) error {
 	before := k.Auth.Revision()
+	if err := k.proposeAll(ctx, h.release(users)); err != nil {
+		return err
+	}
 	if !k.Auth.Enabled() {
-		if err := k.keepUser(ctx, root, users[root]); err != nil {
+		if err := k.keepUser(ctx, root, users[root], h.password(root)); err != nil {
 			return err
 		}
 		if err := k.Propose(ctx, &pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{}}); err != nil {
@@ -173,7 +176,7 @@ func (k Keeper) match(ctx context.Context, users Users) error {
 	}
 	var errs []error
 	for _, name := range users.names() {
-		if err := k.keepUser(ctx, name, users[name]); err != nil {
+		if err := k.keepUser(ctx, name, users[name], h.password(name)); err != nil {
 			errs = append(errs, fmt.Errorf("user %q: %w", name, err))
 		}
 	}
@@ -187,7 +190,8 @@ func (k Keeper) match(ctx context.Context, users Users) error {
 	return nil
 }
 
-func (k Keeper) keepUser(ctx context.Context, name string, u User) error {
+// keepUser makes a user and its role match the file. v is the version of its password.
+func (k Keeper) keepUser(ctx context.Context, name string, u User, v version) error {
 	role := root
 	if name != root {
 		role = rolePrefix + name
@@ -195,18 +199,40 @@ func (k Keeper) keepUser(ctx context.Context, name string, u User) error {
 			return err
 		}
 	}
-	if err := k.keepPassword(ctx, name, u.password); err != nil {
+	if err := k.usePassword(ctx, name, u.password, v); err != nil {
 		return err
 	}
 	roles, err := k.Auth.UserGet(k.Auth.Root(), name)
+	if errors.Is(err, auth.ErrUserNotFound) {
+		return nil // a client has deleted it
+	}
 	if err != nil || slices.Contains(roles, role) {
 		return err
 	}
 	return k.Propose(ctx, &pb.InternalRaftRequest{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: name, Role: role}})
 }
 
-// keepPassword adds a user, or changes its password if it is another one.
-func (k Keeper) keepPassword(ctx context.Context, name, password string) error {
+// usePassword sets a password, unless its version v has been used. The exception is a deleted root, without which
+// authentication cannot be enabled.
+func (k Keeper) usePassword(ctx context.Context, name, password string, v version) error {
+	lacksRoot := name == root && !slices.Contains(k.Auth.UserList(), root)
+	if lacksRoot || !readHistory(k.Auth).hasUsed(v) { // another member may have used it in the meantime
+		if err := k.setPassword(ctx, name, password); err != nil {
+			return err
+		}
+		v.used = true
+		return k.Propose(ctx, v.store())
+	}
+	_, err := k.Auth.CheckPassword(ctx, name, password)
+	if errors.Is(err, auth.ErrAuthFailed) || errors.Is(err, auth.ErrNoPasswordUser) {
+		k.Logger.Warn("ignored a password of --users-file, because a client has changed it or deleted the user; "+
+			"write a new password to its file, or remove the user from the file", zap.String("user", name))
+	}
+	return ctx.Err()
+}
+
+// setPassword adds a user, or changes its password if it is another one.
+func (k Keeper) setPassword(ctx context.Context, name, password string) error {
 	switch _, err := k.Auth.CheckPassword(ctx, name, password); {
 	case errors.Is(err, auth.ErrNoPasswordUser):
 		return errors.New("it was added with --no-password, which cannot be changed: delete the user, or remove it from the file")
