@@ -74,8 +74,9 @@ type memberFigures struct {
 
 // read returns the current figures. Do not call it before m.agent and m.room are set.
 func (m *memberFigures) read() *schedulepb.Figures {
-	// Check for a running compaction before reading the sizes. If there is none, the sizes already show all the space that the last
-	// compaction has freed.
+	// If no compaction runs before the sizes are read, and none begins until afterwards, the sizes show all the space
+	// that the compacted revision has freed.
+	compactedBefore := m.state.Store.CompactRevision()
 	compacting := m.state.Store.Compacting()
 	account := m.account()
 	sizes, raft := m.state.Backend.Sizes(), m.node.Status()
@@ -91,6 +92,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		NoSpace: m.alarms.raised(m.id, pb.AlarmType_NOSPACE),
 		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT),
 	}
+	compacting = compacting || f.CompactRevision != compactedBefore
 	f.KnowsLimits, f.ChecksRestoreTask = true, true // 0.12.0 reads them
 	f.BacksUpInPause = true
 	f.Unconfirmed = m.state.Store.Unconfirmed()
