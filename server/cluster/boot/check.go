@@ -169,8 +169,12 @@ func (b *Boot) checkWithoutLog(file *backend.File) error {
 	if applied == 0 {
 		return nil
 	}
-	return errShortLog{fmt.Errorf("the database %s holds the log up to index %d, but there is no log in %s: point --wal-dir at "+
-		"it, or restore a snapshot into a new directory. %s", b.dir.DB, applied, b.dir.WAL, b.dir.Salvage())}
+	remedy := "point --wal-dir at it"
+	if started, _ := b.dir.withoutWALDir().Started(); started { // a directory that cannot be read is not named
+		remedy = "start without --wal-dir to use the one in " + b.dir.defaultWAL()
+	}
+	return errShortLog{fmt.Errorf("the database %s holds the log up to index %d, but there is no log in %s: %s, or "+
+		"restore a snapshot into a new directory. %s", b.dir.DB, applied, b.dir.WAL, remedy, b.dir.Salvage())}
 }
 
 // checkStarted checks the directory of a member that has started before.

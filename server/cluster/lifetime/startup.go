@@ -61,6 +61,9 @@ func (s *Starter) start(ctx context.Context) error {
 	if err := checkMisplaced(cfg, s.Logger); err != nil {
 		return err
 	}
+	if err := boot.AdoptRestoredLog(ctx, s.Options); err != nil {
+		return err
+	}
 	warnOfLoneWAL(cfg, s.Logger)
 	// A member with data starts despite a mistake in the file. Otherwise, one mistake that nobody has noticed could stop all members later.
 	if started, _ := boot.NewDir(cfg).Started(); cfg.UsersFile != "" && !started { // the start reports an error of the directory
