@@ -22,6 +22,7 @@ func (s *Server) openHealer(a lifetime.Attempt) {
 	s.healer = repair.NewHealer(repair.HealerConfig{
 		ID: s.id, State: &s.replica, Node: s.node, Logger: s.logger, MayRebuild: s.cfg.RebuildFromPeers,
 		Repaired: cmp.Or(a.Damage, a.Replaced), StartAgain: s.watchdog().ReplayLog,
+		Files: s.disk.Files(), Forced: s.cfg.ForceNewCluster,
 	})
 }
 

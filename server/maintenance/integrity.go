@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -79,6 +80,18 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 // Agreements returns the members that the comparisons have found equal in each part of the state.
 func Agreements(s *schedulepb.State) []*schedulepb.Agreement {
 	return newestOutcome(s, schedulepb.Kind_CHECK).GetAgreements()
+}
+
+// Outvoted returns a problem for each member that stays withdrawn after its CORRUPT alarm was disarmed.
+func Outvoted(in PlanInput) (problems []string) {
+	for _, f := range in.Members {
+		if f.Corrupt && f.WantsComparison && !slices.Contains(in.corrupt(), f) {
+			problems = append(problems, fmt.Sprintf("%s serves no keys, because it differs from the majority, and the "+
+				"next check raises CORRUPT again: repair it with %s",
+				NameOf(f), cmdline.Ctl("maintenance rebuild", cmdline.Member(f.Name, f.Member), "--disarm")))
+		}
+	}
+	return problems
 }
 
 // RebuildPlanner plans the replacement of a member's database with an image from another member. It does so only on

@@ -241,11 +241,11 @@ func durabilityMutations() []mutation {
 		mutated: "savesChecksums := false &&",
 		tests:   []suite{{"tests/virtual/integrity", "TestDamageAfterCrashOfLoneMember"}},
 	}, {
-		what:    "damage: an outvoted member serves keys",
+		what:    "damage: an outvoted member serves keys after a disarm",
 		pkg:     "server/maintenance/repair",
-		old:     "return h.WantsComparison() && h.hasAlarm() &&",
-		mutated: "return false &&",
-		tests:   []suite{{"tests/virtual/integrity", "TestOutvotedMemberWithdraws"}},
+		old:     "(h.verdict.stands() || h.hasAlarm())",
+		mutated: "h.hasAlarm()",
+		tests:   []suite{{"tests/virtual/integrity", "TestOutvotedMemberStaysWithdrawnAfterADisarm"}},
 	}, {
 		what:    "locks: a call that was given up deletes the key of its repetition",
 		pkg:     "server/api/rpc",

@@ -101,6 +101,7 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 	}
 	report(resp, warnings(maintenance.FewVoters(in, s.View.Flags()), s.Backups.RestoreProblem()))
 	report(resp, warnings(maintenance.LostDestination(in)))
+	report(resp, warnings(maintenance.Outvoted(in)...))
 	report(resp, warnings(unmetPolicy(in)...))
 	// During an alarm, an operator pastes the commands of the status in a hurry.
 	if advice := s.Backups.DropAdvice(); advice != "" && len(in.Alarms) == 0 {

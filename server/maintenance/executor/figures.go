@@ -90,7 +90,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		Applied: raft.Applied, Commit: raft.Commit,
 		Revision: m.state.Store.Revision(), CompactRevision: m.state.Store.CompactRevision(),
 		NoSpace: m.alarms.raised(m.id, pb.AlarmType_NOSPACE),
-		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT),
+		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT) || m.healer.Outvoted(),
 	}
 	compacting = compacting || f.CompactRevision != compactedBefore
 	f.KnowsLimits, f.ChecksRestoreTask = true, true // 0.12.0 reads them

@@ -83,7 +83,7 @@ func (m *Executor) openWorkers() {
 	m.rebuilder = repair.NewRebuilder(repair.RebuilderConfig{
 		MemberID: of.ID, Cluster: r.Cluster, Alarms: r.Alarms, Node: of.Node, Transport: of.Transport,
 		Images: of.Images, Histories: m.histories, Logger: of.Logger, Pause: &r.LoadNanos,
-		StrayCorrupt: m.alarms.strayCorrupt, Lower: m.alarms.lower, Figures: m.view.Figures,
+		StrayCorrupt: m.alarms.strayCorrupt, Lower: m.alarms.lower, Figures: m.view.Figures, Healer: of.Healer,
 		KeepDamaged: func() (string, error) {
 			if r.Backend.Damage() == nil {
 				return "", nil

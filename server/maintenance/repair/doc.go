@@ -14,9 +14,9 @@
 // CORRUPT, because damage that is known reaches no client, and the alarm would stop the other members.
 //
 // A member that a majority has outvoted, and that does not rebuild itself, gets the CORRUPT alarm instead. It withdraws
-// for as long as this alarm lasts. Its database does not count as damaged, because the majority may be wrong: the
-// member can still start, be compared, and be the source of a rebuild. An alarm that a client raises has no such effect
-// on a member whose data is confirmed.
+// until it is rebuilt, or a comparison confirms its data. The end of the alarm only gives the others their writes back.
+// Its database does not count as damaged, because the majority may be wrong: the member can still start, be compared,
+// and be the source of a rebuild. An alarm that a client raises has no such effect on a member whose data is confirmed.
 //
 // A member that cannot apply an entry or commit has to stop instead; see lifetime.Watchdog.
 //

@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
@@ -43,6 +44,10 @@ type HealerConfig struct {
 	State  *replica.State
 	Node   *raftnode.Node
 	Logger *zap.Logger
+	// Files has the directory of the database.
+	Files vfs.FS
+	// Forced means that this start has forced a new cluster with the data of this member.
+	Forced bool
 	// MayRebuild is set by --rebuild-from-peers and --join.
 	MayRebuild bool
 	// Repaired is the damage that this start has already repaired, or nil.
@@ -55,6 +60,7 @@ type HealerConfig struct {
 type Healer struct {
 	cfg     HealerConfig
 	cluster Cluster // set by Run
+	verdict *verdict
 
 	serving      routine.Period
 	lastResort   atomic.Bool  // all other members are damaged, too
@@ -66,7 +72,10 @@ type Healer struct {
 
 // NewHealer returns a Healer. The caller must call Run.
 func NewHealer(cfg HealerConfig) *Healer {
-	h := &Healer{cfg: cfg}
+	h := &Healer{cfg: cfg, verdict: openVerdict(cfg.State.Backend, cfg.Files, cfg.Logger)}
+	if cfg.Repaired != nil || cfg.Forced {
+		h.verdict.lift()
+	}
 	h.doubted.Store(cfg.State.Store.Unconfirmed())
 	h.serving.Begin()
 	return h
@@ -83,7 +92,7 @@ func (h *Healer) Refusal() error {
 		return nil
 	}
 	damaged := h.damage() != nil
-	if (damaged && h.withdraws()) || (!damaged && h.Serving().Err() != nil) || h.isOutvoted() {
+	if (damaged && h.withdraws()) || (!damaged && h.Serving().Err() != nil) || h.Outvoted() {
 		return apierror.ErrDamaged
 	}
 	return nil
@@ -91,12 +100,21 @@ func (h *Healer) Refusal() error {
 
 // withdraws reports whether the member refuses clients while it is damaged.
 func (h *Healer) withdraws() bool {
-	return h.contradicted.Load() || (h.hasSubstitute() && !h.needed.Load()) || h.isOutvoted()
+	return h.contradicted.Load() || (h.hasSubstitute() && !h.needed.Load()) || h.Outvoted()
 }
 
-// isOutvoted reports whether the CORRUPT alarm names this member, and nothing confirms its data.
-func (h *Healer) isOutvoted() bool {
-	return h.WantsComparison() && h.hasAlarm() && len(h.cfg.State.Cluster.Members()) > 1
+// Outvoted reports whether a majority has contradicted this member, or the CORRUPT alarm names it, and nothing confirms
+// its data.
+func (h *Healer) Outvoted() bool {
+	return h.WantsComparison() && (h.verdict.stands() || h.hasAlarm()) && len(h.cfg.State.Cluster.Members()) > 1
+}
+
+// rebuilt is called once a rebuild has replaced the database.
+func (h *Healer) rebuilt() {
+	if h != nil {
+		h.verdict.lift()
+		routine.Signal(h.cfg.State.Changed.Corrupt)
+	}
 }
 
 func (h *Healer) hasAlarm() bool {
@@ -123,8 +141,8 @@ func (h *Healer) Contradict(reason string) bool {
 		return false
 	}
 	if !h.mayRebuild() {
-		h.cfg.State.Backend.SetTrusted(true) // the seal preserves this
 		h.doubted.Store(true)
+		h.verdict.pass()
 		routine.Signal(h.cfg.State.Changed.Corrupt) // the alarm may be raised already
 		return false
 	}

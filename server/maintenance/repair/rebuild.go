@@ -68,6 +68,8 @@ type RebuilderConfig struct {
 	Images    *peers.Images
 	Histories integrity.Cluster
 	Logger    *zap.Logger
+	// Healer is nil if the member has none.
+	Healer *Healer
 	// Pause is how long the last replacement of the database has blocked requests, in nanoseconds.
 	Pause *atomic.Int64
 	// StrayCorrupt returns the CORRUPT alarms of members that are not in the cluster.
@@ -129,6 +131,7 @@ func (r *Rebuilder) rebuild(ctx context.Context, o Options) (result Result, err 
 	if result.Kept, err = r.swap(ctx, got); err != nil {
 		return result, err
 	}
+	r.Healer.rebuilt()
 	result.Pause = time.Duration(r.Pause.Load())
 	o.Report("verify", 0, 0)
 	err = r.verify(ctx, o, &result)

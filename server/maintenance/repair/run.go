@@ -48,15 +48,19 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 func (h *Healer) awaitDamage(ctx context.Context) {
 	for ctx.Err() == nil && h.damage() == nil {
 		var look <-chan time.Time
-		if h.isOutvoted() {
+		h.verdict.review(len(h.cfg.State.Cluster.Members()) == 1)
+		outvoted := h.Outvoted()
+		if outvoted || h.verdict.stands() {
+			look = time.After(lookInterval) // a confirmation sends no signal
+		}
+		if outvoted {
 			if h.Serving().Err() == nil {
-				h.cfg.Logger.Error("the CORRUPT alarm names this member, so it serves no keys until the alarm ends")
+				h.cfg.Logger.Error("this member differs from the majority, so it serves no keys until it is repaired")
 			}
 			h.serving.End(apierror.ErrDamaged)
 			if h.cfg.Node.IsLeader() { // a leader would send its database to members that lag
 				h.handOver(ctx, h.cluster.Figures(ctx))
 			}
-			look = time.After(lookInterval)
 		} else {
 			h.serving.Begin()
 		}

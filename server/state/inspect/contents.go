@@ -49,6 +49,7 @@ var partsOf = []struct{ pattern, holds string }{
 	{"member/snap/founding.json", "the ID of this disk and the founders of the cluster, for --join"},
 	{"member/snap/rebuild.json", "the state of a repair that the next start continues"},
 	{"member/snap/full-disk.mark", "a sign that this member has raised NOSPACE for its disk, and will lower it"},
+	{"member/snap/outvoted.mark", "a sign that this member differs from the majority, and serves no keys"},
 	{"member/snap/log.id", "the ID of the log to which the database belongs"},
 	{"member/snap/index.checkpoint", "the revisions of each key, so that a start need not read the whole database"},
 	{"member/snap/db.seal", "checksums from a clean stop, so that a start can find damage"},

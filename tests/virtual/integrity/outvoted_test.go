@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -78,6 +79,75 @@ func TestOutvotedMemberWithdraws(t *testing.T) {
 		}
 		c.Wait("the member to serve", func() bool { return read(t, m, "k") == nil })
 		m.Repaired()
+	})
+}
+
+// A disarm gives the others their writes back. A rebuild ends the withdrawal, even if no comparison follows.
+func TestOutvotedMemberStaysWithdrawnAfterADisarm(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := precious(t, cluster.Upkeep(func(u *config.Upkeep) { u.CheckInterval = 0 }))
+		m, leader := c.Follower(), c.Leader()
+		diverge(m, "precious")
+		check(t, c)
+		c.Disarm()
+		if _, err := leader.Client().Put(t.Context(), "other", "v"); err != nil {
+			t.Fatal(err)
+		}
+		for _, stop := range []func(){func() {}, m.Stop, m.Kill} {
+			stop()
+			if !m.Running() {
+				m.Run()
+			}
+			time.Sleep(10 * time.Second)
+			if _, err := m.Client().Get(t.Context(), "k", clientv3.WithSerializable()); err == nil {
+				t.Fatal("the outvoted member serves keys")
+			}
+		}
+		status, err := leader.UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+		if !strings.Contains(strings.Join(status.GetProblems(), "\n"), m.Name+" serves no keys") {
+			t.Errorf("the problems are %q, %v", status.GetProblems(), err)
+		}
+		if ended := rebuildByCommand(t, c, m, nil); ended.State != schedulepb.Run_SUCCEEDED {
+			t.Fatal(ended.Message)
+		}
+		m.Repaired()
+		c.Wait("the member to serve", func() bool { return read(t, m, "k") == nil })
+		m.Kill()
+		m.Restart()
+		if err := read(t, m, "k"); err != nil {
+			t.Errorf("after the repair and a crash: %v", err)
+		}
+	})
+}
+
+// The member that was right needs no rebuild: once the others have its data, a comparison ends its withdrawal for good.
+func TestComparisonClearsAnOutvotedMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := precious(t, cluster.Upkeep(func(u *config.Upkeep) { u.CheckInterval = 0 }))
+		right, wrong := c.Member(0), c.Members()[1:]
+		right.Kill() // with confirmed data, it would not be outvoted
+		right.Restart()
+		for _, m := range wrong {
+			diverge(m, "precious")
+		}
+		check(t, c)
+		c.Disarm()
+		for _, m := range wrong {
+			if _, err := m.Server().Rebuild(t.Context(), repair.Options{From: right.Server().ID()}); err != nil {
+				t.Fatal(err)
+			}
+			m.Repaired()
+		}
+		if read(t, right, "k") == nil {
+			t.Fatal("the member serves keys before a comparison")
+		}
+		check(t, c)
+		time.Sleep(10 * time.Second)
+		right.Kill()
+		right.Restart()
+		if err := read(t, right, "k"); err != nil {
+			t.Error(err)
+		}
 	})
 }
 
