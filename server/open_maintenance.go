@@ -7,12 +7,29 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 	"github.com/upkeep-kv/upkeep/server/api/likeetcd"
 	"github.com/upkeep-kv/upkeep/server/api/serving"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/maintenance/backups"
 	"github.com/upkeep-kv/upkeep/server/maintenance/executor"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
 // This file connects the packages in server/maintenance.
+
+// checkOldCopy compares a lone member with its backups. It must be called before the node starts.
+func (s *Server) checkOldCopy(ctx context.Context, o *boot.Opened, a lifetime.Attempt) error {
+	to := maintenance.InForce(s.replica.Schedule.Now(), s.cfg.Upkeep.Policy()).GetBackup().GetDestination()
+	repository, err := backups.Repository(to, s.cfg.OpenBackups)
+	if to == "" || err != nil || !s.isAlone() { // the next backup reports the error
+		return nil
+	}
+	return lifetime.CheckOldCopy(ctx, o, a, repository, backup.Holdings{
+		Revision: s.replica.Store.Revision(), LogEnd: o.End().Index,
+		Branch: backups.BranchOf(s.replica.Schedule, s.clusterID), Lineage: s.selfCheck.Lineage(),
+	}, s.logger)
+}
 
 // openHealer opens the healer, unless the member behaves like etcd.
 func (s *Server) openHealer(a lifetime.Attempt) {

@@ -137,6 +137,6 @@ func HasBackups(ctx context.Context, location string, open func(string) (backup.
 	if err != nil {
 		return false, err
 	}
-	found, err := backup.NewRepository(store).List(ctx)
-	return err == nil && len(found.Backups)+len(found.Unreadable) > 0, err
+	_, used, err := backup.NewRepository(store).Exceeds(ctx, backup.Holdings{})
+	return used, err
 }

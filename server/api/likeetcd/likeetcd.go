@@ -83,6 +83,7 @@ func (e *Etcd) Raft(cfg raftnode.Config, limit quota.Limit) raftnode.Config {
 func Settings(cfg *config.Config) *config.Config {
 	own := *cfg
 	own.Upkeep.Defrag, own.Upkeep.RecoverNoSpace, own.Upkeep.CheckInterval = false, false, 0
+	own.MayStartEmpty = true
 	own.CompactionBatchLimit = cmp.Or(own.CompactionBatchLimit, 1000)
 	own.CompactionSleepInterval = cmp.Or(own.CompactionSleepInterval, 10*time.Millisecond)
 	return &own

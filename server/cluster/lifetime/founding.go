@@ -30,9 +30,8 @@ func (s *Starter) foundOrJoin(ctx context.Context, o boot.Options, listen boot.L
 	return err
 }
 
-// mayFound returns an error if the backup repository has the backups of an earlier cluster, unless --found-from takes
-// their place. A new cluster would hide that they must be restored. It also returns an error while the permissions of
-// --found-from keep this process from reading it.
+// mayFound returns an error while the permissions of --found-from keep this process from reading it, or if the backups
+// forbid a new cluster.
 func (s *Starter) mayFound(ctx context.Context) error {
 	if file, err := os.Open(s.Config.FoundFrom); err == nil {
 		file.Close()
@@ -40,48 +39,7 @@ func (s *Starter) mayFound(ctx context.Context) error {
 		return fmt.Errorf("--found-from: %w. A saved snapshot is readable only by its owner: give user %d access, for example with chmod a+r",
 			err, os.Getuid())
 	}
-	to := s.Config.Upkeep.BackupTo
-	if to == "" {
-		return nil
-	}
-	repository, err := s.Repository(to)
-	if err != nil {
-		return fmt.Errorf("--upkeep-backup-to: %w", err)
-	}
-	if s.foundsFrom(repository) {
-		return nil
-	}
-	found, err := repository.List(ctx)
-	if err != nil {
-		return fmt.Errorf("cannot check whether --upkeep-backup-to %s has backups of an earlier cluster: %w", to, err)
-	}
-	if len(found.Backups)+len(found.Unreadable) == 0 {
-		return nil
-	}
-	if s.foundsFromFile() {
-		return s.checkFileAgainst(ctx, found)
-	}
-	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster. To continue with its data, set "+
-		"--found-from %[1]s on all machines. A new cluster needs a location of its own", to)
-}
-
-// checkFileAgainst returns an error if the backups are ahead of the snapshot file in --found-from by a whole bump. The
-// flag may then remain from an earlier founding. Whether the file belongs to the history in the repository is left to
-// the first backup.
-func (s *Starter) checkFileAgainst(ctx context.Context, found *backup.Inventory) error {
-	inFile, err := snapshot.DataRevision(ctx, s.Config.FoundFrom)
-	if err != nil {
-		return fmt.Errorf("--found-from %s: %w", s.Config.FoundFrom, err)
-	}
-	newest := found.HighestRevision()
-	ahead := newest - inFile
-	if ahead <= 0 || uint64(ahead) < s.Config.FoundFromBumpRevision {
-		return nil
-	}
-	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster up to revision %d, but --found-from %s "+
-		"ends at revision %d. To continue with the backups, set --found-from %[1]s on all machines. To return to the "+
-		"snapshot, set --found-from-bump-revision to more than %[5]d",
-		s.Config.Upkeep.BackupTo, newest, s.Config.FoundFrom, inFile, ahead)
+	return s.checkJoinedFounder(ctx)
 }
 
 // foundsFromFile reports whether --found-from is a snapshot file.

@@ -79,7 +79,7 @@ func (s *Starter) start(ctx context.Context) error {
 	if cfg.Joins() {
 		return s.startJoined(ctx)
 	}
-	if err := s.checkLostVolume(ctx); err != nil {
+	if err := s.checkStaticFounder(ctx); err != nil {
 		return err
 	}
 	if cfg.ForceNewCluster {

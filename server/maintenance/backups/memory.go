@@ -43,8 +43,11 @@ func memoryOf(s *schedule.State, clusterID uint64) (memory backup.Memory) {
 	return memory
 }
 
-// Branch returns the name of the cluster's branch, or "" before its first backup.
-func (w *Worker) Branch() string { return memoryOf(w.cfg.Schedule, w.cfg.ClusterID).Branch.Name }
+// BranchOf returns the name of a cluster's branch, or "" before its first backup.
+func BranchOf(s *schedule.State, clusterID uint64) string { return memoryOf(s, clusterID).Branch.Name }
+
+// Branch returns BranchOf the worker's cluster.
+func (w *Worker) Branch() string { return BranchOf(w.cfg.Schedule, w.cfg.ClusterID) }
 
 // Inherit returns details for the outcome of an online restore. With them, a cluster that has started without its data
 // continues the history of the snapshot. A cluster that already belongs to this history keeps its place in it.
