@@ -111,7 +111,7 @@ func TestMetadataAndStatus(t *testing.T) {
 			return failure.Err()
 		}
 		c := h.client()
-		for _, tokens := range [][]string{{"ann"}, {"ann"}, {"bob"}, nil, {"a", "b"}, {strings.Repeat("~", 5*frameBytes)}, {"a", "b"}} {
+		for _, tokens := range [][]string{{"ann"}, {"ann"}, {"bob"}, nil, {"a", "b"}, {strings.Repeat("~", 3*frameBytes)}, {"a", "b"}} {
 			stream, err := c.open(metadata.NewOutgoingContext(t.Context(), metadata.MD{"token": tokens, "key-bin": {"\x00\xff"}}), "Custom")
 			if err != nil {
 				t.Fatal(err)
@@ -139,7 +139,7 @@ func TestRefusedCalls(t *testing.T) {
 		wantCode(t, "unknown service", c.Invoke(ctx, "/u/Echo", large, new([]byte)), codes.Unimplemented)
 		wantCode(t, "large message", c.call(ctx, "Echo", large), codes.ResourceExhausted)
 		wantCode(t, "large after decompression", c.call(ctx, "Echo", large, grpc.UseCompressor("gzip")), codes.ResourceExhausted)
-		wantCode(t, "large metadata", c.call(metadata.AppendToOutgoingContext(ctx, "a", strings.Repeat("a", maxHeaderBytes)), "Echo", nil),
+		wantCode(t, "large metadata", c.call(metadata.AppendToOutgoingContext(ctx, "a", strings.Repeat("a", MaxHeaderBytes)), "Echo", nil),
 			codes.ResourceExhausted)
 		wantCode(t, "largest message", c.call(ctx, "Echo", large[1:]), codes.OK)
 	})

@@ -2,8 +2,11 @@ package grpcserver
 
 import (
 	"errors"
+	"slices"
+	"time"
 
 	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 )
 
 // violation is an error of the client that ends its connection. The client gets it in a GOAWAY frame.
@@ -111,7 +114,7 @@ func (c *conn) callLocked(stream uint32) (*call, error) {
 func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 	stream, isLast, selfish := f.StreamID, f.StreamEnded(), f.Priority.StreamDep == f.StreamID
 	// Even the headers of a refused call must be decoded, because they change the table for compression.
-	if err := c.headers.read(c.framer, f); err != nil {
+	if err := c.readHeaders(f); err != nil {
 		return err
 	}
 	if stream <= c.lastStream || stream%2 == 0 { // only the reader changes lastStream
@@ -139,13 +142,23 @@ func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 	return nil
 }
 
+// readHeaders reads the headers that begin with the frame first. It closes the connection if they take too long.
+func (c *conn) readHeaders(first *http2.HeadersFrame) error {
+	if !first.HeadersEnded() {
+		defer time.AfterFunc(HeaderTimeout, c.close).Stop()
+	}
+	return c.headers.read(c.framer, first)
+}
+
 // onTrailers handles headers that do not open a stream. gRPC clients send none, but HTTP/2 allows them at the end of a request.
 func (c *conn) onTrailers(stream uint32, isLast bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch k := c.calls[stream]; {
-	case k == nil:
+	case k == nil && (stream%2 == 0 || slices.ContainsFunc(c.headers.fields, hpack.HeaderField.IsPseudo)):
 		return violation{http2.ErrCodeProtocol, "a new stream must have an odd number that is higher than those before"}
+	case k == nil:
+		return nil // the trailers were on their way when the server reset the stream (RFC 9113, section 5.1)
 	case !isLast && !k.in.ended:
 		return http2.StreamError{StreamID: stream, Code: http2.ErrCodeProtocol}
 	default:

@@ -13,9 +13,12 @@ const (
 	// handshakeTimeout is the time in which a client must send its preface and its settings.
 	handshakeTimeout = 2 * time.Minute
 
-	// maxHeaderBytes limits the headers of a call, as HTTP/2 counts them after decompression. A call with more is refused. If the frames
-	// of the headers have twice this size, the connection ends, because a client could send CONTINUATION frames forever.
-	maxHeaderBytes = 1 << 20
+	// MaxHeaderBytes limits the headers of a call, as HTTP/2 counts them after decompression. A call with more is
+	// refused. If the frames of the headers have twice this size, the connection ends, because a client could send
+	// CONTINUATION frames forever. No budget counts unfinished headers, so they must be as cheap as a connection.
+	MaxHeaderBytes = 64 << 10
+	// HeaderTimeout is the time in which a client must complete headers that take several frames.
+	HeaderTimeout = time.Minute
 
 	// maxControlBytes limits the acknowledgements, resets and refusals that wait to be written. A client can cause these without ever
 	// reading them. Above the limit, the server stops reading from it.
@@ -45,7 +48,7 @@ const (
 )
 
 var (
-	errLargeHeaders = status.Errorf(codes.ResourceExhausted, "the metadata of the call is larger than %d bytes", maxHeaderBytes)
+	errLargeHeaders = status.Errorf(codes.ResourceExhausted, "the metadata of the call is larger than %d bytes", MaxHeaderBytes)
 	errStalled      = status.Error(codes.Unavailable, "the client took too long to send its large request")
 )
 

@@ -56,6 +56,11 @@ func TestInvalidInput(t *testing.T) {
 		{"data of an unopened stream", func(w *wire) { w.WriteData(1, true, nil) }, "goaway 0 PROTOCOL_ERROR"},
 		{"even stream", func(w *wire) { w.headers(2, fieldsOf("Echo")) }, "goaway 0 PROTOCOL_ERROR"},
 		{"lower stream", func(w *wire) { w.call(3, "Wait", 1); w.headers(1, fieldsOf("Echo")) }, "goaway 3 PROTOCOL_ERROR"},
+		{"trailers of a refused stream", func(w *wire) {
+			w.headers(1, fieldsOf("Echo", encodingField, "lz4"))
+			trailers := w.encode([]string{"checksum", "1"})
+			w.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: trailers, EndHeaders: true, EndStream: true})
+		}, "status 1 12" + refused},
 		{"large frame", func(w *wire) { w.WriteData(1, true, make([]byte, frameBytes+1)) }, "goaway 0 FRAME_SIZE_ERROR"},
 		{"damaged headers", func(w *wire) {
 			w.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte{255, 255}, EndHeaders: true})
@@ -69,7 +74,7 @@ func TestInvalidInput(t *testing.T) {
 		}, "goaway 0 PROTOCOL_ERROR"},
 		{"headers without an end", func(w *wire) {
 			w.WriteHeaders(http2.HeadersFrameParam{StreamID: 1})
-			w.conn.Write(bytes.Repeat(appendFrame(nil, http2.FrameContinuation, 0, 1, nil), 2*maxHeaderBytes/frameHeaderBytes+1))
+			w.conn.Write(bytes.Repeat(appendFrame(nil, http2.FrameContinuation, 0, 1, nil), 2*MaxHeaderBytes/frameHeaderBytes+1))
 		}, "goaway 0 ENHANCE_YOUR_CALM"},
 		{"short headers that decode to megabytes", func(w *wire) {
 			many := fieldsOf("Echo")
@@ -106,6 +111,22 @@ func TestHandshakeTimeout(t *testing.T) {
 			t.Errorf("a client without settings was disconnected after %v", took)
 		}
 		complete.expect(t, "")
+	})
+}
+
+func TestHeaderTimeout(t *testing.T) {
+	withServer(t, Config{}, func(t *testing.T, h *harness) {
+		slow, stalled := h.wire(), h.wire()
+		slow.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: slow.encode(fieldsOf("Wait"))})
+		stalled.WriteHeaders(http2.HeadersFrameParam{StreamID: 1})
+		time.Sleep(HeaderTimeout - time.Second)
+		slow.WriteContinuation(1, true, nil)
+		stalled.WriteContinuation(1, false, nil)
+		stalled.expect(t, "")
+		time.Sleep(time.Second)
+		stalled.expect(t, "closed")
+		slow.call(3, "Echo", 1)
+		slow.expect(t, "headers 3, data 3 6, status 3 0")
 	})
 }
 

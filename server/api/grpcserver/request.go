@@ -40,7 +40,7 @@ const keptHeaderBytes = 8 << 10
 type headerReader struct {
 	decoder *hpack.Decoder
 
-	// The headers that were read last. If bytes exceeds maxHeaderBytes, fields is incomplete.
+	// The headers that were read last. If bytes exceeds MaxHeaderBytes, fields is incomplete.
 	fields        []hpack.HeaderField
 	bytes         int
 	path, timeout string
@@ -67,7 +67,7 @@ func (r *headerReader) read(framer *http2.Framer, first *http2.HeadersFrame) err
 		block = slices.Clone(block) // the framer reuses its buffer
 	}
 	for frames, ended := 1, first.HeadersEnded(); !ended; frames++ {
-		if len(block)+frames*frameHeaderBytes > 2*maxHeaderBytes {
+		if len(block)+frames*frameHeaderBytes > 2*MaxHeaderBytes {
 			return violation{http2.ErrCodeEnhanceYourCalm, "the headers of a call are too large"}
 		}
 		frame, err := framer.ReadFrame()
@@ -89,7 +89,7 @@ func (r *headerReader) read(framer *http2.Framer, first *http2.HeadersFrame) err
 }
 
 func (r *headerReader) add(field hpack.HeaderField) {
-	if r.bytes > maxHeaderBytes {
+	if r.bytes > MaxHeaderBytes {
 		return
 	}
 	r.bytes += int(field.Size())
@@ -109,7 +109,7 @@ func (r *headerReader) describe(base context.Context, stream uint32) (*descripti
 		r.fields = nil
 	}
 	switch {
-	case r.bytes > maxHeaderBytes:
+	case r.bytes > MaxHeaderBytes:
 		if !slices.ContainsFunc(fields, announcesGRPC) { // a client of HTTP would take the status 200 for a success
 			return nil, httpError{errLargeHeaders, http.StatusRequestHeaderFieldsTooLarge}
 		}
