@@ -3,7 +3,6 @@ package endpoints
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -164,21 +163,12 @@ func (e *Servers) ServeClients() {
 	e.Logger.Info("ready to serve client requests")
 }
 
-const (
-	// readHeaderTimeout is the maximum time for a client to send the header of a request.
-	readHeaderTimeout = 5 * time.Minute
-	// idleTimeout is the time after which a connection without requests is closed.
-	idleTimeout = 10 * time.Minute
-)
-
 // serveHTTP serves HTTP on the given ports. With TLS, gRPC calls can arrive there as well, because both use HTTP/2. If forwardCalls is set, the
 // gRPC server of the same port receives them, and otherwise handler.
 func (e *Servers) serveHTTP(handler http.Handler, ports []Port, forwardCalls bool) (servers []*http.Server) {
 	for _, l := range ports {
-		server := &http.Server{
-			Handler: handler, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, ConnState: ConnState,
-			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: int(min(e.Config.MaxConcurrentStreams, math.MaxInt32))},
-		}
+		server := newHTTPServer(handler, e.Config)
+		server.ConnState = ConnState
 		if identity.IsSecure(&l.URL) {
 			httpapi.PrepareTLS(server, forwardCalls)
 		}

@@ -3,7 +3,6 @@ package endpoints
 import (
 	"errors"
 	"net"
-	"net/http"
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/server/api/httpapi"
@@ -18,7 +17,7 @@ func WhileStopped(o boot.Options, open func(network, address string) (net.Listen
 	var certificates Certificates
 	var ports Listeners
 	defer ports.Close()
-	probes := &http.Server{Handler: httpapi.WaitingHandler(), ReadHeaderTimeout: readHeaderTimeout}
+	probes := newHTTPServer(httpapi.WaitingHandler(), own)
 	var serving sync.WaitGroup
 	defer func() { probes.Close(); serving.Wait() }()
 	o.Config, o.Secure = own, certificates.SecurePeer
