@@ -133,6 +133,9 @@ func (s *Store) selectAt(ctx context.Context, key, end []byte, rev int64, opt Ra
 	defer s.release(buf)
 	limit := cmp.Or(opt.Limit, math.MaxInt64)
 	sel := selection{store: s, opt: opt, limit: limit, room: limit, best: ranking{order: opt.Order}}
+	if opt.SizeOnly {
+		sel.sizes = new(sizeClasses)
+	}
 	if err := sel.search(ctx, index.NewSpan(key, end), rev, buf); err != nil {
 		return nil, err
 	}
@@ -172,6 +175,8 @@ type selection struct {
 	keys                int64 // all keys in the range
 	bytes, peakBytes    int64 // memory of best: now, and at most
 	passed, passedBytes int64 // all pairs that have passed the filter, and the memory that a read of them would take
+
+	sizes *sizeClasses // of the pairs that have passed the filter; nil without opt.SizeOnly
 }
 
 // search examines all keys in a span.
@@ -265,7 +270,11 @@ func (sel *selection) offer(c *candidate) {
 		return
 	}
 	sel.passed++
-	sel.passedBytes += loadedBytes(&c.Found, sel.opt.KeysOnly && sel.opt.Order.By != ByValue)
+	size := loadedBytes(&c.Found, sel.opt.KeysOnly && sel.opt.Order.By != ByValue)
+	sel.passedBytes += size
+	if sel.sizes != nil {
+		sel.sizes.add(size)
+	}
 	best := &sel.best
 	full := int64(best.Len()) == sel.room
 	if (sel.overflowed() && !sel.samples()) || (full && best.order.compare(c, &best.list[0]) > 0) {
@@ -315,6 +324,9 @@ func (sel *selection) need() int64 {
 	}
 	if sel.passed <= sel.limit {
 		return max(sel.passedBytes, sel.peakBytes)
+	}
+	if sel.sizes != nil {
+		return max(sel.sizes.mostOf(sel.limit), sel.peakBytes)
 	}
 	average := float64(sel.passedBytes) / float64(sel.passed)
 	if sel.samples() {

@@ -196,6 +196,36 @@ func TestEstimateOfUnevenSelection(t *testing.T) {
 	}
 }
 
+// A transaction that writes reads its ranges without a limit. So their first pairs must not make them seem small.
+func TestSizeOnlyIsAnUpperBound(t *testing.T) {
+	f := newFixture(t, Config{})
+	const small, large = 3000, 30
+	for i := range small {
+		f.put(fmt.Sprintf("k%04d", i), "")
+	}
+	for i := range large {
+		f.put(fmt.Sprintf("k%04d%010000d", small+i, 0), strings.Repeat("v", 100_000+1000*i))
+	}
+	for i := range small {
+		f.put(fmt.Sprintf("k%04d", small+large+i), "")
+	}
+	for _, opt := range []RangeOptions{
+		{}, {KeysOnly: true}, {Limit: small + large},
+		{Order: Order{By: ByModRevision}}, {Order: Order{By: ByModRevision}, Limit: small + large},
+		{Order: Order{By: ByValue, Descend: true}, Limit: large - 1},
+		{Filter: Filter{Modified: Bounds{Min: 3}}, Limit: small + large},
+	} {
+		whole, err := f.Range(t.Context(), []byte("k"), []byte("l"), opt)
+		must(t, err)
+		opt.SizeOnly, opt.MaxBytes = true, 10_000
+		_, err = f.Range(t.Context(), []byte("k"), []byte("l"), opt)
+		tooLarge := new(TooLargeError)
+		if !errors.As(err, &tooLarge) || tooLarge.Estimate < whole.Bytes || tooLarge.Estimate > 2*whole.Bytes {
+			t.Errorf("%+v: %v; want a bound of %d bytes, or at most twice as much", opt, err, whole.Bytes)
+		}
+	}
+}
+
 // A selection that the index can decide must read only its result.
 func TestSelectionReadsOnlyItsResult(t *testing.T) {
 	c := filled(t)

@@ -66,10 +66,10 @@ func RangeWithin(ctx context.Context, r Reader, req *pb.RangeRequest, maxBytes i
 	return responseOf(found), nil
 }
 
-// sampleBytes is the size of the sample from which the size of a range is estimated.
+// sampleBytes is how much of a range RangeBytes reads. The size of the rest comes from the index.
 const sampleBytes = 64 << 10
 
-// RangeBytes estimates the memory for the response to a range request. The result is exact for small responses. If
+// RangeBytes returns an upper bound of the memory for the response to a range request. It is exact for small ones. If
 // this takes too long for mvcc.Briefly, the error is a *mvcc.TooLargeError.
 func RangeBytes(ctx context.Context, r Reader, req *pb.RangeRequest) (int64, error) {
 	opt := storeOptions(req, sampleBytes)
