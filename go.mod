@@ -2,6 +2,8 @@ module github.com/upkeep-kv/upkeep
 
 go 1.26.0
 
+toolchain go1.26.12
+
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0
 	github.com/KimMachineGun/automemlimit v1.0.2

@@ -34,6 +34,6 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod would select 1.26.0
+          go-version: "1.26" # with its newest patch
           check-latest: true
       - run: make test
