@@ -26,22 +26,6 @@ func (h *Hub) CancelDenied() {
 	}
 }
 
-// HasAllowed reports whether the stream has a watcher whose client may still read its keys.
-func (s *Stream) HasAllowed() bool {
-	s.hub.mu.Lock()
-	defer s.hub.mu.Unlock()
-	if w := s.allowed; w != nil && w.state != cancelled && !w.denied() { // a search for each cancellation would be slow
-		return true
-	}
-	for _, w := range s.watchers {
-		if !w.denied() {
-			s.allowed = w
-			return true
-		}
-	}
-	return false
-}
-
 func (w *watcher) denied() bool { return w.allowed != nil && !w.allowed() }
 
 // deny drops the queued events of a watcher, and cancels it unless it has already ended.

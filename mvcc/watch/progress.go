@@ -64,6 +64,20 @@ func (s *Stream) repeatProgress() {
 	s.pushProgressLocked()
 }
 
+// PrepareEnd queues a progress response for each watcher that is up to date, and then a response with Last. If the
+// stream ends there, a client can resume all watchers, even one whose last event precedes a compaction.
+func (s *Stream) PrepareEnd() {
+	h := s.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.watchers)) {
+		if w := s.watchers[id]; h.upToDateLocked(w) {
+			s.pushControl(entry{kind: kindProgress, w: w, rev: h.dispatched})
+		}
+	}
+	s.pushControl(entry{kind: kindLast})
+}
+
 // upToDateLocked reports whether the watcher has started and has all dispatched events.
 func (h *Hub) upToDateLocked(w *watcher) bool {
 	return w.state == synced && w.startRev <= h.dispatched && w.next <= h.dispatched+1

@@ -202,7 +202,7 @@ func TestEnablingAuthenticationEndsAnonymousWatchers(t *testing.T) {
 	})
 }
 
-// The Go client has all its watchers in one stream. After a compaction, it could not resume a quiet one.
+// The Go client has all its watchers in one stream. It must resume a quiet one, despite a compaction.
 func TestRevocationSparesOtherWatchersOfGoClient(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startWithUsers(t)
@@ -225,11 +225,14 @@ func TestRevocationSparesOtherWatchersOfGoClient(t *testing.T) {
 			_, err = root.Put(ctx, key, "new")
 			must(t, err)
 		}
+		if r := <-kept; !r.IsProgressNotify() {
+			t.Errorf("the watcher with a permission got %v, %v, want its progress", r.Events, r.Err())
+		}
 		if r := <-kept; len(r.Events) != 1 {
 			t.Errorf("the watcher with a permission got %v, %v", r.Events, r.Err())
 		}
-		if r := <-lost; len(r.Events) != 0 || ctx.Err() != nil {
-			t.Errorf("the watcher without a permission got %v, %v", r.Events, ctx.Err())
+		if r := <-lost; len(r.Events) != 0 || r.Err() == nil || !strings.Contains(r.Err().Error(), "permission denied") {
+			t.Errorf("the watcher without a permission got %v, %v", r.Events, r.Err())
 		}
 	})
 }

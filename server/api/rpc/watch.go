@@ -44,6 +44,8 @@ type watchStream struct {
 	created int
 	// open is the number of watchers that were confirmed to the client, and not canceled. Only the goroutine that sends responses uses it.
 	open int
+	// ending begins the end of the stream, after a watcher of etcd's Go client has lost its access.
+	ending sync.Once
 
 	mu struct {
 		routine.Mutex // held while a response waits for the client
@@ -243,6 +245,15 @@ func (w *watchStream) sendReady() error {
 
 // send sends a response without events.
 func (w *watchStream) send(r *watch.Response) error {
+	if r.Last {
+		return status.Error(codes.Unavailable, "etcdserver: the permissions of a watcher have changed")
+	}
+	if r.Denied && isGoClient(w.grpc.Context()) {
+		// This client would close the channel of a canceled watcher without an error. If the stream fails instead, it
+		// logs in again, resumes the watchers that are still allowed, and reports the refusal of the others.
+		w.ending.Do(w.watchers.PrepareEnd)
+		return nil
+	}
 	response := &pb.WatchResponse{
 		Header: w.header(&pb.ResponseHeader{Revision: r.Rev}), WatchId: r.WatchID,
 		Created: r.Created, Canceled: r.Canceled, CompactRevision: r.CompactRev,
@@ -252,12 +263,6 @@ func (w *watchStream) send(r *watch.Response) error {
 	}
 	if r.Canceled {
 		w.open--
-	}
-	if r.Denied && isGoClient(w.grpc.Context()) && !w.watchers.HasAllowed() {
-		// This client would close its channel without an error. If the stream fails instead, it logs in again, and then
-		// resumes its watchers or reports why it cannot. Other watchers must not pay for this: a quiet one cannot
-		// resume after a compaction.
-		return status.Error(codes.Unavailable, "etcdserver: the permissions of a watcher have changed")
 	}
 	if r.Denied {
 		response.CancelReason = refusalText(notAllowed{auth.ErrPermissionDenied})
