@@ -3,6 +3,7 @@ package likeetcd
 import (
 	"bytes"
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -49,16 +50,20 @@ type users struct {
 	etcd *Etcd
 }
 
-// KeepsWatchers tells package rpc to check the permissions of a watcher only at its creation.
+// KeepsWatchers tells package rpc to check the permissions of a watcher or a stream only at its creation.
 func (users) KeepsWatchers() {}
 
 // Identify refuses simple tokens from before the start of this member. If a token contains a log index that this member has not applied, as
-// tokens from before a restore do, Identify waits for this index.
+// tokens from before a restore do, Identify waits for this index. It accepts a JWT that has outlived its password.
 func (u users) Identify(ctx context.Context, token string) (auth.Identity, error) {
 	letters, number, _ := strings.Cut(strings.TrimPrefix(token, "Bearer "), ".")
 	before, err := strconv.ParseUint(number, 10, 64) // the index before that of the entry that has issued the token
 	if err != nil {
-		return u.Auth.Identify(ctx, token)
+		id, err := u.Auth.Identify(ctx, token)
+		if errors.Is(err, auth.ErrOldRevision) {
+			return id, nil
+		}
+		return id, err
 	}
 	node := u.etcd.member.Node
 	if u.etcd.earlier.hasIssued(letters, before+1) {

@@ -103,8 +103,16 @@ func throughGateway(ctx context.Context) bool {
 // requireRoot returns an error unless the caller has the role root.
 func (c callers) requireRoot(ctx context.Context) error {
 	a, err := c.access(ctx)
-	if err != nil || a.auth == nil {
+	if err != nil {
 		return err
+	}
+	return a.root()
+}
+
+// root returns an error unless the caller has the role root.
+func (a access) root() error {
+	if a.auth == nil {
+		return nil
 	}
 	return a.auth.CheckRoot(a.id)
 }
@@ -150,6 +158,30 @@ func (c callers) stillReads(ctx context.Context, a access, key, end []byte) func
 	}
 	a.id.Revision = math.MaxUint64 // a watcher outlives its token, and only the permissions of the user count
 	return func() bool { return a.read(key, end) == nil }
+}
+
+// lasting is the access of a stream, which outlives the token, but neither the user, the password nor the permission.
+// The zero value lasts forever.
+type lasting struct {
+	reads func() bool // see stillReads
+	admin access      // has an auth if the stream requires the role root
+}
+
+// lastingRoot returns the access of a stream that requires the role root, or an error unless the caller has this role.
+func (c callers) lastingRoot(ctx context.Context) (lasting, error) {
+	a, err := c.access(ctx)
+	if err == nil {
+		err = a.root()
+	}
+	return lasting{reads: c.stillReads(ctx, a, allKeys, allKeys), admin: a}, err
+}
+
+// check returns an error once the caller has lost its access.
+func (l lasting) check() error {
+	if l.reads != nil && (!l.reads() || l.admin.root() != nil) {
+		return auth.ErrPermissionDenied
+	}
+	return nil
 }
 
 // stillReadsWithoutLogin is stillReads for a call that began while authentication was off. Once it is enabled, only a

@@ -87,8 +87,16 @@ func (i *interceptors) guardedStream(
 	if err := i.admit(ctx, info.FullMethod, nil); err != nil {
 		return err
 	}
-	if err := i.check(ctx, "stream", info.FullMethod, strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot")); err != nil {
+	isSnapshot := strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot")
+	if err := i.check(ctx, "stream", info.FullMethod, isSnapshot); err != nil {
 		return err
+	}
+	var allowed lasting
+	if isSnapshot || isForOperators(info.FullMethod) {
+		var err error
+		if allowed, err = i.lastingRoot(ctx); err != nil {
+			return err
+		}
 	}
 	ctx, leave := i.whileServing(ctx, info.FullMethod)
 	defer leave()
@@ -102,7 +110,8 @@ func (i *interceptors) guardedStream(
 	if isForOperators(info.FullMethod) && !wantsMarks(ctx) {
 		stream = plainStream{stream}
 	}
-	return cutShort(ctx, handler(srv, &framedStream{ServerStream: stream, ctx: ctx, call: call, refusal: refusal}))
+	framed := &framedStream{ServerStream: stream, ctx: ctx, call: call, refusal: refusal, allowed: allowed}
+	return cutShort(ctx, handler(srv, framed))
 }
 
 // check returns an error if this member does not serve a call. forLearners says whether a learner would serve it.
@@ -267,12 +276,14 @@ type framedStream struct {
 	// refusal is checked before each message, because the read for this message may have found the damage, or the
 	// client may have lost its access.
 	refusal func() error
+	// allowed is checked for each message in both directions. Streams of keys check their ranges themselves.
+	allowed lasting
 }
 
 func (s *framedStream) Context() context.Context { return s.ctx }
 
 func (s *framedStream) SendMsg(m any) error {
-	if err := s.refusal(); err != nil {
+	if err := cmp.Or(s.refusal(), s.allowed.check()); err != nil {
 		return err
 	}
 	err := s.ServerStream.SendMsg(m)
@@ -283,5 +294,5 @@ func (s *framedStream) SendMsg(m any) error {
 func (s *framedStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
 	s.call.received()
-	return err
+	return cmp.Or(s.allowed.check(), err) // also for io.EOF, which completes an upload
 }

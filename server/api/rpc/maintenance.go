@@ -176,11 +176,9 @@ func (s *maintenanceService) MoveLeader(ctx context.Context, r *pb.MoveLeaderReq
 	return &pb.MoveLeaderResponse{}, nil
 }
 
-// Snapshot streams the database file. The last message contains the SHA-256 of the whole file.
+// Snapshot streams the database file. The last message contains the SHA-256 of the whole file. The interceptors require
+// the role root.
 func (s *maintenanceService) Snapshot(r *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
-	if err := s.requireRoot(stream.Context()); err != nil {
-		return err
-	}
 	reserved, err := s.reserveSnapshot(stream.Context())
 	if err != nil {
 		return err

@@ -36,14 +36,18 @@ func (s *kvService) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingS
 		return err
 	}
 	defer answer.Close()
-	// Check the permissions only once, even if sending takes long. All pairs come from one revision, which the caller may read at this
-	// moment.
 	if err := allowed.fresh(); err != nil {
 		return err
 	}
+	// Sending may take long, so later changes of users end the stream only if they affect its caller.
+	still := lasting{reads: s.stillReads(ctx, allowed, r.Key, r.RangeEnd)}
 	for keys := int64(firstChunkKeys); ; {
 		piece, reserved, last, err := answer.next(ctx, keys)
 		if err != nil {
+			return err
+		}
+		if err := still.check(); err != nil {
+			reserved.Release()
 			return err
 		}
 		if last {

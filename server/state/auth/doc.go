@@ -40,7 +40,9 @@
 // # Revoked access
 //
 // A watcher is cancelled with "permission denied" when its user is deleted, or may no longer read all of its keys
-// (lasting.go). Observe of the election service ends as well, and a waiting Lock or Campaign fails when its turn comes.
+// (lasting.go). Other streams end at their next message, and a waiting Lock or Campaign fails when its turn comes. A
+// JWT ends with its user or the password, like a simple token.
+//
 // In two cases, a watcher can be cancelled although its user keeps access:
 //
 //   - After a state transfer, a user with a new password may count as a new user.

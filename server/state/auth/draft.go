@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"cmp"
+
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -35,9 +37,7 @@ func (s *Store) Adopt(draft *Store) {
 		}
 	}
 	loaded := draft.current.Load()
-	if before := s.current.Load(); before != nil {
-		loaded.succeed(before)
-	}
+	loaded.succeed(cmp.Or(s.current.Load(), &state{})) // there is no state during Open
 	s.set(loaded)
 }
 

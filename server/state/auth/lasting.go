@@ -2,9 +2,20 @@ package auth
 
 import "bytes"
 
-// A watcher outlives its token, but neither its user nor the password. Watchers are checked at some time after a
-// change, when another user may already have the same name. So each user has the revision since which it is known to be
-// the same one, with the same password. This revision is not stored, because etcd would not maintain it.
+// Once a user is gone or has another password, nothing that it was granted before works any more. JWTs and streams are
+// checked at some time after such a change, when another user may already have the same name. So each user has the
+// revision since which it is known to be the same one, with the same password.
+//
+// This revision is not stored, because etcd would not maintain it. A member that starts knows only the current state,
+// and refuses all JWTs with an earlier revision. As the revision differs between members, apply must not depend on it.
+
+// sameUser returns the user of id, or nil if it was deleted, or was added or got a password after the revision of id.
+func (s *state) sameUser(id Identity) *user {
+	if u := s.users[id.Username]; u != nil && u.since <= id.Revision {
+		return u
+	}
+	return nil
+}
 
 // StillReads reports whether the user of id still exists, and may read all keys in [key, end). Unlike CheckRead, it
 // accepts an old revision. A user who was added or got a password after that revision counts as another user.
@@ -13,8 +24,8 @@ func (s *Store) StillReads(id Identity, key, end []byte) bool {
 	if !now.enabled {
 		return true
 	}
-	u := now.users[id.Username]
-	return u != nil && u.since <= id.Revision && (u.root || now.permissions(u).read.covers(key, end))
+	u := now.sameUser(id)
+	return u != nil && (u.root || now.permissions(u).read.covers(key, end))
 }
 
 // succeed sets user.since in a loaded state that is about to replace the state before.

@@ -163,7 +163,8 @@ func (s *Store) Sign(token string, id Identity) (string, error) {
 	return token, nil
 }
 
-// Identify returns the identity of the user to whom a token belongs, or ErrInvalidToken.
+// Identify returns the identity of the user to whom a token belongs, or ErrInvalidToken. For a JWT that has outlived
+// its user or the password, it returns the identity together with ErrOldRevision.
 func (s *Store) Identify(ctx context.Context, token string) (Identity, error) {
 	now := s.current.Load()
 	if !now.enabled {
@@ -172,7 +173,11 @@ func (s *Store) Identify(ctx context.Context, token string) (Identity, error) {
 	token = strings.TrimPrefix(token, "Bearer ")
 	switch s.cfg.Tokens.Kind {
 	case JWT:
-		return s.signed.verify(token)
+		id, err := s.signed.verify(token)
+		if err == nil && id.Revision < now.revision && now.sameUser(id) == nil {
+			return id, ErrOldRevision
+		}
+		return id, err
 	case NoTokens:
 		return Identity{}, ErrInvalidToken
 	}

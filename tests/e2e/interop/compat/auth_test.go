@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -157,6 +158,20 @@ func endangers(req proto.Message, user string) bool {
 		return user != "" && user != "root"
 	}
 	return false
+}
+
+// spoilSignedToken makes the JWT of a user invalid after a request has deleted the user or changed its password. Upkeep
+// would refuse this token for all requests, and etcd only for those about keys.
+func (s *side) spoilSignedToken(req proto.Message) {
+	switch req.(type) {
+	case *pb.AuthUserChangePasswordRequest, *pb.AuthUserDeleteRequest:
+		name := req.(interface{ GetName() string }).GetName()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if strings.Count(s.mu.tokens[name], ".") == 2 {
+			s.mu.tokens[name] = "spoiled"
+		}
+	}
 }
 
 // removeEmptyRanges removes each range end that is lower than its key. Such a range contains no key, and etcd sometimes

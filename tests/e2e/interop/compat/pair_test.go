@@ -207,6 +207,9 @@ func (p *pair) request(st step) error {
 			want = s.do(st)
 		}
 	})
+	if want.err == nil {
+		p.both(func(s *side) { s.spoilSignedToken(st.req) })
+	}
 	if !local(st) {
 		// Only the member that answered has certainly applied this change. That member is up to date if it had also
 		// applied all earlier entries.
