@@ -6,7 +6,7 @@
 //	upkeepctl snapshot save /backup/db && upkeepctl snapshot status /backup/db
 //
 // It accepts the command lines of etcdctl and etcdutl and prints the same output, so scripts written for those tools
-// work unchanged.
+// work unchanged. docs/compatibility.md lists the exceptions.
 package main
 
 import (

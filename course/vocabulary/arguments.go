@@ -29,7 +29,8 @@ func Operands(args []string) (operands []string) {
 	return operands
 }
 
-// CheckArguments returns an error if upkeepctl would ignore one of its arguments, as etcdctl does.
+// CheckArguments returns an error if etcdctl would ignore one of its arguments. The error shows the line with quotes,
+// which upkeepctl leaves out of its own, because the logs of a script must not contain values.
 func CheckArguments(args []string) error {
 	switch words := Operands(args); {
 	case len(words) <= 3:

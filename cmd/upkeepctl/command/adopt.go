@@ -23,7 +23,7 @@ func newAdopt(a *app) *cobra.Command {
 	var endpoints []string
 	cmd := &cobra.Command{
 		Use:   "adopt --plan {endpoints}",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		Short: "Shows how to replace the members of a running etcd cluster with Upkeep",
 		Long: `Shows the order in which to replace the members of a running etcd cluster with
 Upkeep, and the problems to fix first. It changes nothing. Run it again after

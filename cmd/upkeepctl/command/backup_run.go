@@ -23,7 +23,7 @@ func newBackupRun(a *app) *cobra.Command {
 	var timeout runTimeout
 	cmd := &cobra.Command{
 		Use:   "run",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		Short: "Takes a backup now",
 		Long: `Has the cluster take a backup now, regardless of the schedule in the policy. The
 backup is a maintenance task like any other, so it may have to wait for its

@@ -86,7 +86,7 @@ func TestBadInput(t *testing.T) {
 func TestGroupHelp(t *testing.T) {
 	for args, want := range map[string]string{
 		"maintenance": "Shows and controls", "maintenance --help": "Shows and controls", "maintenance stop --help": "Shows and controls",
-		"help maintenance": "Shows and controls", "member": "Membership related", "member lst": "unknown command \"lst\" for \"upkeepctl member\"\n",
+		"help maintenance": "Shows and controls", "member": "Membership related",
 	} {
 		var out, errOut bytes.Buffer
 		code := Run(strings.Fields(args), strings.NewReader(""), &out, &errOut)

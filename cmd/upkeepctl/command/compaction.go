@@ -16,10 +16,8 @@ func newCompaction(a *app) *cobra.Command {
 		Short: "Deletes all history before a revision",
 	}
 	cmd.Flags().BoolVar(&physical, "physical", false, "wait until the old revisions are deleted from the server's database file")
+	cmd.Args = between(1, 1, "compaction command needs 1 argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("compaction command needs 1 argument")
-		}
 		revision, err := strconv.ParseInt(args[0], 10, 64)
 		if err != nil {
 			return fail(exitError, err)

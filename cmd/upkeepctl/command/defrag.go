@@ -24,6 +24,7 @@ func newDefrag(a *app) *cobra.Command {
 	var options snapshot.FileOptions
 	cmd := &cobra.Command{
 		Use:   "defrag",
+		Args:  noArguments,
 		Short: "Shrinks the members' database files by removing free pages",
 		Long: `Shrinks the members' database files by removing free pages, one endpoint at a
 time. With --cluster, in a cluster with members of both etcd and Upkeep, the

@@ -32,6 +32,7 @@ func newDel(a *app) *cobra.Command {
 func delCommand(f *delFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "del [options] <key> [range_end]",
+		Args:  between(1, 2, "del command needs one argument as key and an optional argument as range_end"),
 		Short: "Removes the key or the range of keys [key, range_end)",
 	}
 	flags := cmd.Flags()
@@ -47,9 +48,6 @@ func delCommand(f *delFlags) *cobra.Command {
 const rangeDelay = 2 * time.Second
 
 func (f *delFlags) operation(ctx context.Context, args []string, warnings io.Writer) (string, []clientv3.OpOption, error) {
-	if len(args) == 0 || len(args) > 2 {
-		return "", nil, badArgs("del command needs one argument as key and an optional argument as range_end")
-	}
 	if f.prefix && f.fromKey {
 		return "", nil, badArgs("`--prefix` and `--from-key` cannot be set at the same time, choose one")
 	}

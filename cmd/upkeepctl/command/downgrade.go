@@ -16,24 +16,25 @@ func newDowngrade(a *app) *cobra.Command {
 	cmd.AddCommand(
 		newDowngradeTo(a, "validate", "Checks whether the cluster can be downgraded to a version", clientv3.DowngradeValidate),
 		newDowngradeTo(a, "enable", "Allows members to be downgraded to a version", clientv3.DowngradeEnable),
-		&cobra.Command{Use: "cancel", Short: "Cancels the downgrade", RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.downgrade(cmd, "cancel", clientv3.DowngradeCancel, "")
-		}})
+		&cobra.Command{
+			Use: "cancel", Args: noArguments, Short: "Cancels the downgrade",
+			RunE: func(cmd *cobra.Command, _ []string) error {
+				return a.downgrade(cmd, "cancel", clientv3.DowngradeCancel, "")
+			},
+		})
 	return cmd
 }
 
 func newDowngradeTo(a *app, name, short string, action clientv3.DowngradeAction) *cobra.Command {
-	return &cobra.Command{Use: name + " <TARGET_VERSION>", Short: short, RunE: func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) < 1:
-			return badArgs("TARGET_VERSION not provided")
-		case len(args) > 1:
-			return badArgs("too many arguments")
-		case args[0] == "":
+	cmd := &cobra.Command{Use: name + " <TARGET_VERSION>", Short: short}
+	cmd.Args = cobra.MatchAll(atLeast(1, "TARGET_VERSION not provided"), between(1, 1, "too many arguments"))
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if args[0] == "" {
 			return badArgs("target version not provided")
 		}
 		return a.downgrade(cmd, name, action, args[0])
-	}}
+	}
+	return cmd
 }
 
 func (a *app) downgrade(cmd *cobra.Command, name string, action clientv3.DowngradeAction, version string) error {

@@ -51,7 +51,9 @@ func newGet(a *app) *cobra.Command {
 // getCommand returns the get command with its flags, but without RunE. Transactions use it to parse their get lines.
 func getCommand(f *getFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "get [options] <key> [range_end]",
+		Use: "get [options] <key> [range_end]",
+		Args: cobra.MatchAll(atMost(2),
+			atLeast(1, "get command needs one argument as key and an optional argument as range_end")),
 		Short: "Gets the key or a range of keys",
 	}
 	flags := cmd.Flags()
@@ -74,9 +76,6 @@ func getCommand(f *getFlags) *cobra.Command {
 }
 
 func (f *getFlags) operation(args []string) (key string, opts []clientv3.OpOption, err error) {
-	if len(args) == 0 {
-		return "", nil, badArgs("get command needs one argument as key and an optional argument as range_end")
-	}
 	if f.prefix && f.fromKey {
 		return "", nil, badArgs("`--prefix` and `--from-key` cannot be set at the same time, choose one")
 	}

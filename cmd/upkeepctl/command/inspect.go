@@ -19,7 +19,7 @@ import (
 func newInspect(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "inspect [data-dir]",
-		Args:        cobra.MaximumNArgs(1),
+		Args:        atMost(1),
 		Annotations: map[string]string{takesPath: "yes"},
 		Short:       "Shows the internal state of a member: key histories, space by prefix, pages, WAL, Raft",
 		Long: `Shows the internal state of one member without changing anything: that of the

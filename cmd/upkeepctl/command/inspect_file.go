@@ -14,7 +14,7 @@ func newInspectFile(a *app) *cobra.Command {
 	var files stopped
 	cmd := &cobra.Command{
 		Use:   "file",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		Short: "Shows how the pages of the database file are used, or one page",
 		Long: `Shows how the pages of the database file are used: the number of pages of each
 bucket, how full they are, and the free pages. With --page, it shows the keys on

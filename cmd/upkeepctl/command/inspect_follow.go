@@ -26,7 +26,7 @@ func followFlag(cmd *cobra.Command, follow *bool) {
 func followable[Q, R any](a *app, cmd *cobra.Command, r Q, call liveCall[Q, R], show func(*printer.Inspect, R) error) *cobra.Command {
 	var follow bool
 	followFlag(cmd, &follow)
-	cmd.Args = cobra.NoArgs
+	cmd.Args = noArguments
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return followMember(a, cmd, follow, r, call, show) }
 	return cmd
 }

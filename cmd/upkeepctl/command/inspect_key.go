@@ -19,7 +19,7 @@ func newInspectKey(a *app) *cobra.Command {
 	var files stopped
 	cmd := &cobra.Command{
 		Use:   "key <key>",
-		Args:  cobra.ExactArgs(1),
+		Args:  exactly(1),
 		Short: "Shows a key's history, and the effect of a compaction on it",
 		Long: `Shows the history of a key: the remaining changes with their revisions,
 versions, leases and values, and the lowest revision at which a compaction would

@@ -20,7 +20,7 @@ func newInspectLog(a *app) *cobra.Command {
 	r := &inspectpb.LogRequest{}
 	cmd := &cobra.Command{
 		Use:   "log",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		Short: "Shows the entries of a member's WAL and the revisions they created",
 		Long: `Shows entries of a member's WAL with their requests and the revisions that these
 created. It also shows the WAL files, and how many entries a restart

@@ -19,7 +19,7 @@ func newInspectUsage(a *app) *cobra.Command {
 	var files stopped
 	cmd := &cobra.Command{
 		Use:   "usage [prefix]",
-		Args:  cobra.MaximumNArgs(1),
+		Args:  atMost(1),
 		Short: "Shows the space used by prefix, and what a compaction would free",
 		Long: `Shows the space that keys use, by prefix, largest first. Current values are
 listed separately from the history, which a compaction frees. Prefixes end at a

@@ -19,10 +19,8 @@ func newLease(a *app) *cobra.Command {
 
 func newLeaseGrant(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "grant <ttl>", Short: "Creates a lease with a time to live in seconds"}
+	cmd.Args = between(1, 1, "lease grant command needs TTL argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("lease grant command needs TTL argument")
-		}
 		ttl, err := strconv.ParseInt(args[0], 10, 64)
 		if err != nil {
 			return badArgs("bad TTL (%v)", err)
@@ -40,10 +38,8 @@ func newLeaseGrant(a *app) *cobra.Command {
 
 func newLeaseRevoke(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "revoke <leaseID>", Short: "Ends a lease and deletes the keys attached to it"}
+	cmd.Args = between(1, 1, "lease revoke command needs 1 argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("lease revoke command needs 1 argument")
-		}
 		id, err := parseLeaseID(args[0])
 		if err != nil {
 			return err
@@ -63,10 +59,8 @@ func newLeaseTimeToLive(a *app) *cobra.Command {
 	var keys bool
 	cmd := &cobra.Command{Use: "timetolive <leaseID> [options]", Short: "Shows the remaining time of a lease"}
 	cmd.Flags().BoolVar(&keys, "keys", false, "also get the keys attached to the lease")
+	cmd.Args = between(1, 1, "lease timetolive command needs lease ID as argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("lease timetolive command needs lease ID as argument")
-		}
 		id, err := parseLeaseID(args[0])
 		if err != nil {
 			return err
@@ -88,6 +82,7 @@ func newLeaseTimeToLive(a *app) *cobra.Command {
 
 func newLeaseList(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "Lists all leases, starting with those that expire first"}
+	cmd.Args = noArguments
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
 			resp, err := client.Leases(ctx)
@@ -104,10 +99,8 @@ func newLeaseKeepAlive(a *app) *cobra.Command {
 	var once bool
 	cmd := &cobra.Command{Use: "keep-alive [options] <leaseID>", Short: "Keeps a lease alive until interrupted"}
 	cmd.Flags().BoolVar(&once, "once", false, "renew the lease once and return")
+	cmd.Args = between(1, 1, "lease keep-alive command needs lease ID as argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("lease keep-alive command needs lease ID as argument")
-		}
 		id, err := parseLeaseID(args[0])
 		if err != nil {
 			return err

@@ -64,7 +64,7 @@ type loadFlags struct {
 }
 
 func (f *loadFlags) command(name, short, prefix string) *cobra.Command {
-	cmd := &cobra.Command{Use: name + " [options]", Short: short}
+	cmd := &cobra.Command{Use: name + " [options]", Args: noArguments, Short: short}
 	cmd.Flags().StringVar(&f.load, "load", "s", "how much to write: s, m, l or xl")
 	cmd.Flags().StringVar(&f.prefix, "prefix", prefix, "prefix of the keys to write")
 	cmd.Flags().BoolVar(&f.autoCompact, "auto-compact", false, "compact the history afterwards")

@@ -111,10 +111,8 @@ it has started are ended: with SIGTERM and, if they still run 5 seconds later,
 with SIGKILL. The exit code is 1.`,
 	}
 	cmd.Flags().IntVar(&ttl, "ttl", 10, "seconds after which the lock is released if its holder dies")
+	cmd.Args = atLeast(1, "lock takes a lock name argument and an optional command to execute")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return badArgs("lock takes a lock name argument and an optional command to execute")
-		}
 		return a.whenConnected(cmd, func(client *clientv3.Client, out printer.Printer) error {
 			session, err := a.newSession(client, concurrency.WithTTL(ttl))
 			if err != nil {
@@ -218,13 +216,12 @@ func newElect(a *app) *cobra.Command {
 	var listen bool
 	cmd := &cobra.Command{
 		Use:   "elect <election-name> [proposal]",
+		Args:  between(1, 2, "elect takes one election name argument and an optional proposal argument"),
 		Short: "Runs for leader in an election and leads until interrupted, or observes the election",
 	}
 	cmd.Flags().BoolVarP(&listen, "listen", "l", false, "observe the leader")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
-		case len(args) != 1 && len(args) != 2:
-			return badArgs("elect takes one election name argument and an optional proposal argument")
 		case listen && len(args) == 2:
 			return badArgs("proposal given but -l is set")
 		case !listen && len(args) == 1:

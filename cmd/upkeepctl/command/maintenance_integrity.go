@@ -14,7 +14,7 @@ import (
 func newMaintenanceCheck(a *app) *cobra.Command {
 	var timeout runTimeout
 	cmd := &cobra.Command{
-		Use: "check", Short: "Runs a corruption check and reports members that differ", Args: cobra.NoArgs,
+		Use: "check", Short: "Runs a corruption check and reports members that differ", Args: noArguments,
 		Long: `Runs a corruption check now, which compares hashes of the members' histories,
 users, roles, leases and member lists. The command fails if a member differs,
 is corrupt or cannot be checked.
@@ -44,7 +44,7 @@ func newMaintenanceRebuild(a *app) *cobra.Command {
 compares the two afterwards. The member keeps running and stays in the cluster,
 and no acknowledged write is lost. With --disarm, the member's CORRUPT alarm is
 disarmed once its history matches the majority.`,
-		Args: cobra.ExactArgs(1),
+		Args: exactly(1),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "name or ID of the member to copy the database from; required if no majority of the members agree")
 	cmd.Flags().BoolVar(&disarm, "disarm", false, "disarm the member's CORRUPT alarm once it matches the majority again")

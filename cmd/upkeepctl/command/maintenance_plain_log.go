@@ -25,7 +25,7 @@ rolled back to etcd. Upkeep's messages call such a log "plain".
 }
 
 func newPlainLogTo(a *app, plain bool, use, short string) *cobra.Command {
-	return &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+	return &cobra.Command{Use: use, Short: short, Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error {
 		return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
 			r, err := c.SetPlainLog(ctx, &upkeeppb.SetPlainLogRequest{Plain: plain})
 			if err != nil {

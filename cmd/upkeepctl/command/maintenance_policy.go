@@ -19,7 +19,7 @@ func newMaintenancePolicy(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "policy", Short: "Shows and changes the policy for automatic maintenance"}
 	cmd.AddCommand(
 		&cobra.Command{
-			Use: "get", Short: "Shows the current policy and its source", Args: cobra.NoArgs,
+			Use: "get", Short: "Shows the current policy and its source", Args: noArguments,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
 					r, err := c.GetPolicy(ctx, &upkeeppb.GetPolicyRequest{})
@@ -32,7 +32,7 @@ func newMaintenancePolicy(a *app) *cobra.Command {
 		},
 		newPolicySet(a),
 		&cobra.Command{
-			Use: "reset", Short: "Removes the policy, so that the members' flags apply again", Args: cobra.NoArgs,
+			Use: "reset", Short: "Removes the policy, so that the members' flags apply again", Args: noArguments,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
 					r, err := c.SetPolicy(ctx, &upkeeppb.SetPolicyRequest{})
@@ -116,7 +116,7 @@ to the members that were started with --join or, if there are none, to all.`,
   upkeepctl maintenance policy set --window 'Mon-Fri 01:00-05:00 UTC'
   upkeepctl maintenance policy set --backup-to /srv/backups --backup-incremental-interval 1m
   upkeepctl maintenance policy set --voters 3 --replace-after 10m`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 	}
 	f.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -44,7 +44,7 @@ machine is taken out of service. The member hands over its leadership, and its
 process ends with exit code 0. It does not join the cluster again by itself.`,
 		Example: `  upkeepctl member leave
   upkeepctl member leave --endpoints 10.0.0.3:2379`,
-		Args: cobra.NoArgs,
+		Args: noArguments,
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
@@ -96,13 +96,9 @@ func newMemberAdd(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "add <memberName> [options]", Short: "Adds a member to the cluster"}
 	cmd.Flags().StringVar(&peerURLs, "peer-urls", "", "comma separated peer URLs of the new member")
 	cmd.Flags().BoolVar(&learner, "learner", false, "add the member as a learner, which does not vote")
+	cmd.Args = cobra.MatchAll(atLeast(1, "member name not provided"), between(1, 1, "too many arguments"))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) < 1:
-			return badArgs("member name not provided")
-		case len(args) > 1:
-			return badArgs("too many arguments")
-		case peerURLs == "":
+		if peerURLs == "" {
 			return badArgs("member peer urls not provided")
 		}
 		urls := strings.Split(peerURLs, ",")
@@ -128,7 +124,7 @@ func newMemberUpdate(a *app) *cobra.Command {
 	cmd.Flags().StringVar(&peerURLs, "peer-urls", "", "comma separated new peer URLs of the member")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 1 && peerURLs == "" {
+		if peerURLs == "" {
 			return badArgs("member peer urls not provided")
 		}
 		return run(cmd, args)
@@ -142,10 +138,8 @@ func newMemberCommand(
 	a *app, use, short string, request func(context.Context, *clientv3.Client, uint64) (any, error),
 ) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short}
+	cmd.Args = between(1, 1, "member ID is not provided")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("member ID is not provided")
-		}
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
 			id, err := memberNamed(ctx, client, args[0], badMemberID)
 			if err != nil {
@@ -190,6 +184,7 @@ func newMemberList(a *app) *cobra.Command {
 	var consistency string
 	cmd := &cobra.Command{
 		Use:   "list",
+		Args:  noArguments,
 		Short: "Lists all members of the cluster",
 		Long: `Lists all members of the cluster. In the simple output format the items of a
 line are ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.`,
@@ -213,10 +208,8 @@ line are ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.`,
 
 func newMoveLeader(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "move-leader <transferee-member-id or name>", Short: "Transfers leadership to another member"}
+	cmd.Args = between(1, 1, "move-leader command needs 1 argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("move-leader command needs 1 argument")
-		}
 		client, out, err := a.connect(cmd)
 		if err != nil {
 			return err

@@ -20,7 +20,7 @@ func newMigrate(a *app) *cobra.Command {
 	var lock snapshot.FileOptions
 	cmd := &cobra.Command{
 		Use:   "migrate --data-dir {dir}",
-		Args:  cobra.NoArgs,
+		Args:  noArguments,
 		Short: "Converts the data directory of a stopped member for use by etcd",
 		Long: `Converts the data directory of a stopped member, so that the target version of
 etcd can start from it. It applies all entries that are known to be committed to

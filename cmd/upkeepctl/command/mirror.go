@@ -65,10 +65,8 @@ With --rev, only the changes from that revision on are copied.`,
 	flags.BoolVar(&f.dest.insecureTransport, "dest-insecure-transport", true, "disable transport security to the destination")
 	flags.StringVar(&f.dest.user, "dest-user", "", "username[:password] at the destination (prompts if there is no password)")
 	flags.StringVar(&f.dest.password, "dest-password", "", "password at the destination (then --dest-user has only the name)")
+	cmd.Args = between(1, 1, "make-mirror takes one destination argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("make-mirror takes one destination argument")
-		}
 		if f.destPrefix != "" && f.noDestPrefix {
 			return badArgs("`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one")
 		}

@@ -71,6 +71,7 @@ func (o *globalOptions) validate(flags *pflag.FlagSet) error {
 func newOptions(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "options",
+		Args:  noArguments,
 		Short: "Shows the flags that every command accepts",
 		Run: func(cmd *cobra.Command, _ []string) {
 			global := pflag.NewFlagSet("global", pflag.ContinueOnError)

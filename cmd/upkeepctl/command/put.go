@@ -35,6 +35,7 @@ func newPut(a *app) *cobra.Command {
 func putCommand(f *putFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put [options] <key> <value> (<value> can also be given from stdin)",
+		Args:  cobra.MatchAll(atLeast(1, putUsage), atMost(2)),
 		Short: "Puts the given key into the store",
 		Long: `
 Puts the given key into the store.
@@ -59,9 +60,6 @@ $ cat file | put <key>
 }
 
 func (f *putFlags) operation(args []string, in io.Reader) (key, value string, opts []clientv3.OpOption, err error) {
-	if len(args) == 0 {
-		return "", "", nil, errPutArguments()
-	}
 	key = args[0]
 	switch {
 	case f.ignoreValue && len(args) > 1:
@@ -93,9 +91,9 @@ func (f *putFlags) operation(args []string, in io.Reader) (key, value string, op
 	return key, value, opts, nil
 }
 
-func errPutArguments() error {
-	return badArgs("put command needs 1 argument and input from stdin or 2 arguments")
-}
+const putUsage = "put command needs 1 argument and input from stdin or 2 arguments"
+
+func errPutArguments() error { return badArgs(putUsage) }
 
 // valueFromInput reads the value from in. An empty input is an error: to write an empty value, give it as an argument.
 func valueFromInput(in io.Reader) (string, error) {

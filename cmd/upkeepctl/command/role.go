@@ -64,7 +64,7 @@ func (r keyRange) of(args []string) (key, end string, err error) {
 		return key, clientv3.GetPrefixRangeEnd(key), nil
 	case r.prefix || r.fromKey:
 		return key, "\x00", nil
-	case len(args) > 1: // further arguments are ignored, as in etcdctl
+	case len(args) > 1:
 		return key, args[1], nil
 	}
 	return key, "", nil
@@ -78,10 +78,9 @@ func newRoleGrant(a *app) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&keys.prefix, "prefix", false, "all keys with this prefix")
 	cmd.Flags().BoolVar(&keys.fromKey, "from-key", false, "all keys from this one on, in byte order")
+	cmd.Args = cobra.MatchAll(atMost(4),
+		atLeast(3, "role grant command requires role name, permission type, and key [endkey] as its argument"))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) < 3 {
-			return badArgs("role grant command requires role name, permission type, and key [endkey] as its argument")
-		}
 		kind, known := authpb.Permission_Type_value[strings.ToUpper(args[1])]
 		if !known {
 			return badArgs("invalid permission type: %s", args[1])
@@ -104,10 +103,9 @@ func newRoleRevoke(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "revoke-permission <role name> <key> [endkey]", Short: "Revokes a permission from a role"}
 	cmd.Flags().BoolVar(&keys.prefix, "prefix", false, "all keys with this prefix")
 	cmd.Flags().BoolVar(&keys.fromKey, "from-key", false, "all keys from this one on, in byte order")
+	cmd.Args = cobra.MatchAll(atMost(3),
+		atLeast(2, "role revoke-permission command requires role name and key [endkey] as its argument"))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) < 2 {
-			return badArgs("role revoke-permission command requires role name and key [endkey] as its argument")
-		}
 		key, end, err := keys.of(args[1:])
 		if err != nil {
 			return err

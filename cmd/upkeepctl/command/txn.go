@@ -35,10 +35,8 @@ Each condition and each request has one line. Write a value with several lines
 in double quotes, with \n for each line break: put key1 "first\nsecond"`,
 	}
 	cmd.Flags().BoolVarP(&interactive, "interactive", "i", false, "prompt for the parts of the transaction")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 0 {
-			return badArgs("txn command does not accept argument")
-		}
+	cmd.Args = between(0, 0, "txn command does not accept argument")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		prompts := io.Discard
 		if interactive {
 			prompts = a.out
@@ -121,8 +119,12 @@ func parseCompare(line string) (clientv3.Cmp, error) {
 		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s", line)
 	}
 	var key, operator, value string
-	if _, err := fmt.Sscanf(rest, "%q) %s %q", &key, &operator, &value); err != nil {
+	unread := strings.NewReader(rest)
+	if _, err := fmt.Fscanf(unread, "%q) %s %q", &key, &operator, &value); err != nil {
 		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s; got %s(%q) %s %q", line, target, key, operator, value)
+	}
+	if unread.Len() > 0 {
+		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s (text after the value; write one per line)", line)
 	}
 	switch operator {
 	case "=", "!=", "<", ">":
@@ -187,7 +189,10 @@ func parseOperation(ctx context.Context, line string, errOut io.Writer) (op clie
 		key, opts, err := del.operation(ctx, args, errOut)
 		return clientv3.OpDelete(key, opts...), err
 	})
-	switch called, err := root.ExecuteC(); {
+	called, err := root.ExecuteC()
+	switch code, _ := statusOf(err); {
+	case code == exitBadArgs:
+		return op, err
 	case err != nil && called != root: // for example, an unknown flag
 		return op, fail(exitBadInput, fmt.Errorf("invalid txn request: %s: %w", line, err))
 	case err != nil || errors.Is(parsed, errNotRun):

@@ -54,12 +54,11 @@ func newUser(a *app) *cobra.Command {
 func newNamed(a *app, count int, use, short, usage string,
 	request func(ctx context.Context, client *clientv3.Client, args []string) (any, error),
 ) *cobra.Command {
-	return &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
-		if len(args) != count {
-			return badArgs("%s", usage)
-		}
+	cmd := &cobra.Command{Use: use, Short: short, Args: between(count, count, usage)}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) { return request(ctx, client, args) })
-	}}
+	}
+	return cmd
 }
 
 // done returns the result of a request that changes something and returns no data. The user sees only the sentence that
@@ -92,10 +91,8 @@ func newUserAdd(a *app) *cobra.Command {
 	cmd.Flags().BoolVar(&interactive, "interactive", true, "prompt for the password; if false, read it from standard input")
 	cmd.Flags().StringVar(&password, "new-user-password", "", "password of the user")
 	cmd.Flags().BoolVar(&none, "no-password", false, "create a user without a password, who can only authenticate with a client certificate")
+	cmd.Args = between(1, 1, "user add command requires user name as its argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("user add command requires user name as its argument")
-		}
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
 			name, given := args[0], password
 			options := &clientv3.UserAddOptions{NoPassword: none}
@@ -146,10 +143,8 @@ func newUserGet(a *app) *cobra.Command {
 	var detail bool
 	cmd := &cobra.Command{Use: "get <user name> [options]", Short: "Shows the roles of a user"}
 	cmd.Flags().BoolVar(&detail, "detail", false, "also show what each role permits")
+	cmd.Args = between(1, 1, "user get command requires user name as its argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return badArgs("user get command requires user name as its argument")
-		}
 		name := args[0]
 		client, out, err := a.connect(cmd)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 func newVersion(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
+		Args:  noArguments,
 		Short: "Prints the version of " + programName,
 		Run: func(*cobra.Command, []string) {
 			// The first two lines must be those of etcdctl, because scripts read the version from them.
@@ -46,7 +47,7 @@ To load it into every new shell:
 `, programName),
 		DisableFlagsInUseLine: true,
 		ValidArgs:             shells,
-		Args:                  cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
+		Args:                  cobra.MatchAll(exactly(1), cobra.OnlyValidArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return generators[args[0]](cmd.Root(), a.rawOut)
 		},

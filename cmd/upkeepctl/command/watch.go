@@ -44,6 +44,15 @@ The range can also be given in ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END
 instead of as arguments.`,
 	}
 	f.register(cmd)
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if f.interactive && len(args) > 0 {
+			return tooMany(cmd, args, "watch --interactive takes no arguments; type `watch KEY` as its input")
+		}
+		if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+			args = args[:dash]
+		}
+		return between(0, 2, errWatchSurplus.Error())(cmd, args)
+	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if f.interactive {
 			return a.watchInteractively(cmd)
@@ -79,6 +88,7 @@ type watchRequest struct {
 var (
 	errWatchArgs      = errors.New("bad number of arguments")
 	errWatchNoCommand = errors.New("bad number of arguments (found separator --, but no commands)")
+	errWatchSurplus   = errors.New("watch takes a key and the end of a range; put -- before a command")
 	errWatchConflict  = errors.New("bad number of arguments (found conflicting environment key)")
 )
 
@@ -107,6 +117,9 @@ func (a *app) parseWatchArgs(args []string, dash int, f *watchFlags) (*watchRequ
 	if len(keys) == 0 {
 		return nil, errWatchArgs
 	}
+	if len(keys) > 2 { // in a line of an interactive watch
+		return nil, errWatchSurplus
+	}
 	if dash >= 0 && len(request.exec) == 0 {
 		return nil, errWatchNoCommand
 	}
@@ -114,7 +127,7 @@ func (a *app) parseWatchArgs(args []string, dash int, f *watchFlags) (*watchRequ
 	if len(keys) > 1 && f.prefix {
 		return nil, errors.New("`range_end` and `--prefix` are mutually exclusive")
 	}
-	if len(keys) == 2 { // with more arguments, etcdctl ignores the range end
+	if len(keys) == 2 {
 		request.opts = append(request.opts, clientv3.WithRange(keys[1]))
 	}
 	request.opts = append(request.opts, clientv3.WithRev(f.rev))

@@ -19,7 +19,7 @@ func TestLease(t *testing.T) {
 		return steps
 	}
 	compareHistories(t, slices.Concat(
-		lines(`lease`, `lease bad`, `lease list`, `lease list -w json`, `lease list -w fields`, `lease grant`, `lease grant 1 2`,
+		lines(`lease`, `lease list`, `lease list -w json`, `lease list -w fields`, `lease grant`, `lease grant 1 2`,
 			`lease grant x`, `lease grant 99999999999`, `lease revoke`, `lease revoke a b`, `lease revoke zz`, `lease revoke 123`,
 			`lease timetolive`, `lease timetolive a b`, `lease timetolive zz`, `lease keep-alive`, `lease keep-alive a b`,
 			`lease keep-alive zz`, `lease keep-alive 123`, `lease keep-alive 123 --once`)[2:],
@@ -30,7 +30,7 @@ func TestLease(t *testing.T) {
 			`lease timetolive $LEASE --keys`),
 		[]step{{args: `lease keep-alive $LEASE`, until: "TTL(300)\n"}},
 		again(`lease revoke $OTHER -w simple`)[:2],
-		lines(`lease revoke $LEASE`, `get foo`, `lease list x`, `lease revoke 7b -w json`),
+		lines(`lease revoke $LEASE`, `get foo`, `lease list`, `lease revoke 7b -w json`),
 	))
 }
 
@@ -63,7 +63,7 @@ func TestMember(t *testing.T) {
 	}
 	find := step{args: `member list`, capture: `(?m)^(?P<NEW>[0-9a-f]+), unstarted`}
 	script := slices.Concat(
-		lines(`member list --consistency=s`, `member list foo`, `member add`, `member add x`, `member add x y`, `member add x --peer-urls=`,
+		lines(`member list --consistency=s`, `member add`, `member add x`, `member add x y`, `member add x --peer-urls=`,
 			`member add x --peer-urls=foo`, `member promote`, `member promote zz`, `member promote 123`, `member update`,
 			`member update zz --peer-urls=http://a:1`, `member update 123`, `member update 123 --peer-urls=http://127.0.0.1:25002`,
 			`member remove`, `member remove zz`, `member remove 123`, `member remove 1 2`, `mem li`),

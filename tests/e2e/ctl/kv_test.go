@@ -37,7 +37,7 @@ func usages(mistakes ...string) []step {
 func TestPut(t *testing.T) {
 	t.Parallel()
 	compareHistories(t, slices.Concat(
-		lines(`put`, `put a`, `put a b c d`, `put a 1`, `put a 2 --prev-kv`, `put b x --lease=zz`, `put b x --lease=77`,
+		lines(`put`, `put a`, `put a b`, `put a 1`, `put a 2 --prev-kv`, `put b x --lease=zz`, `put b x --lease=77`,
 			`put a --ignore-value`, `put a v --ignore-value`, `put a v --ignore-lease --lease=3`, `put a v --ignore-lease`,
 			`put nokey --ignore-value`, `put -- -k -v`, `put '' v`, `pu a b`, `get a -w json`),
 		[]step{
@@ -54,7 +54,7 @@ func TestGet(t *testing.T) {
 	compareHistories(t, slices.Concat(
 		lines(`put a 1`, `put b 2`, `put a 3`, `put aa 2`, `put z 1`, `del z`),
 		[]step{{args: "put 'k\xff\x01\n' 'v\n\"q'"}},
-		lines(`get`, `get a b c`, `get a`, `get nokey`, `get '' --prefix`, `get a c`, `get a --prefix --from-key`, `get a b --prefix`,
+		lines(`get`, `get a`, `get nokey`, `get '' --prefix`, `get a c`, `get a --prefix --from-key`, `get a b --prefix`,
 			`get a b --from-key`, `get '' --from-key --limit 1`, `get '' --prefix --keys-only`, `get a --count-only`,
 			`get a --count-only -w json`, `get '' --prefix --count-only -w fields`, `get a --count-only --keys-only`,
 			`get a --print-value-only`, `get a --print-value-only -w fields`, `get a --print-value-only --keys-only`,
@@ -126,9 +126,9 @@ func TestTxn(t *testing.T) {
 		txn(compare + "\n\n\n\n")
 	}
 	for _, op := range []string{
-		`put`, `put a`, `put a b c`, `put a "b c"`, `get`, `foo a`, `del`, `put a b --lease=zz`, `get a b c`, `get a --prefix`,
+		`put`, `put a`, `put a "b c"`, `get`, `foo a`, `del`, `put a b --lease=zz`, `get a b`, `get a --prefix`,
 		`del a b --range`, `del a --prefix --from-key`, `put a b --prev-kv`, `watch a`, `put "a b" c`, `put 'x y' z`, `put "x\ny" "z\t"`,
-		`put a "unclosed`, `put b "x"y`, `put e a"b c"`, `put f ''`, `put   g   "\"q\""  `, `get a --count-only`, `get a --sort-by=bad`,
+		`put a "unclosed`, `put "b"y`, `put e"b c"`, `put f ''`, `put   g   "\"q\""  `, `get a --count-only`, `get a --sort-by=bad`,
 		`put a b --ignore-lease`, `put a --ignore-value`, `compaction 1`, `txn`, `get '' --prefix --limit 2`,
 	} {
 		txn("\n" + op + "\n\n\n")

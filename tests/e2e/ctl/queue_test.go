@@ -132,7 +132,7 @@ func TestDowngrade(t *testing.T) {
 	t.Parallel()
 	compareHistories(t, slices.Concat(
 		lines(`downgrade validate`, `downgrade validate 3.6 x`, `downgrade validate 3.5`, `downgrade validate bogus`, `downgrade validate ''`,
-			`downgrade cancel x`, `downgrade enable`, `downgrade enable 3.5`, `downgrade enable 3.6 3.6`, `down validate 3.6`),
+			`downgrade enable`, `downgrade enable 3.5`, `downgrade enable 3.6 3.6`, `down validate 3.6`),
 		formats(`downgrade validate 3.6`, `downgrade cancel`),
 		lines(`downgrade enable 3.6`),
 		// etcd's version changes after some seconds, Upkeep's at once.

@@ -33,7 +33,6 @@ func TestWatch(t *testing.T) {
 	until("wlast", `watch w --prefix --rev 2 -w protobuf`)
 	script = append(script, step{args: `watch w --prefix --rev 2 -w table`})
 	until("end\n", `watch w x --rev 2`)
-	until("end\n", `watch wlast wz c --rev 2`) // with too many arguments, the range is silently ignored
 	until("wlast\"\n", `watch w x --rev 2 -- sh -c 'echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_VALUE $ETCD_WATCH_KEY'`)
 	script = append(script, lines(`watch w --rev 2 -- false`, `watch w --rev 2 -- /nonexistent/program`)...)
 	until("end\n", `watch --rev 9`, "ETCDCTL_WATCH_KEY=wlast")
@@ -67,7 +66,7 @@ func TestWatchInteractively(t *testing.T) {
 		script = append(script, step{args: `watch -i`, stdin: refused})
 	}
 	script = append(script, step{args: `watch -i -w json`, stdin: "watch w --rev 2\n", until: "bGFzdA=="})
-	script = append(script, step{args: `watch -i w`, stdin: "watch w --rev 5\n", until: "last\n"}, step{args: `watch -i`})
+	script = append(script, step{args: `watch -i`})
 	compareHistories(t, script)
 }
 
