@@ -406,6 +406,8 @@ func causeOf(ctx context.Context, err error) error {
 func handleError(
 	ctx context.Context, mux *runtime.ServeMux, m runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error,
 ) {
+	// The only trailer would be gRPC's content type. Some clients ask for trailers, and then fail to read them.
+	r.Header.Del("TE")
 	runtime.DefaultHTTPErrorHandler(ctx, mux, m, w, r, causeOf(r.Context(), err))
 }
 

@@ -76,6 +76,25 @@ func TestCallsAsEtcds(t *testing.T) {
 	})
 }
 
+// The HTTP library of Perl asks for trailers in every request, and fails if a response has one.
+func TestErrorHasNoTrailer(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		w.member.failure = status.Error(codes.FailedPrecondition, "no room")
+		request, _ := http.NewRequestWithContext(t.Context(), "POST", "http://member/v3/maintenance/defragment", nil)
+		request.Header.Set("TE", "trailers")
+		response, err := w.client.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		text, _ := io.ReadAll(response.Body)
+		if !strings.Contains(string(text), "no room") || len(response.Trailer) > 0 {
+			t.Errorf("response %s with the trailers %v", text, response.Trailer)
+		}
+	})
+}
+
 func create(key string) string {
 	return `{"create_request":{"key":"` + base64.StdEncoding.EncodeToString([]byte(key)) + `"}}`
 }
