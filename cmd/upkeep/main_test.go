@@ -122,14 +122,14 @@ func TestWarningsReachTheTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	p, _, errs := testProgram(func(context.Context) (member, error) { return &fakeServer{done: closed}, nil })
-	if code := p.run([]string{"--name=m1", "--config-file", file}, []string{"ETCD_DATA_DIR=/data"}); code != 0 {
+	if code := p.run([]string{"--max-wals=1", "--config-file", file}, []string{"ETCD_METRICS=basic"}); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	log, err := os.ReadFile(logFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, dropped := range []string{"--name", "ETCD_DATA_DIR"} {
+	for _, dropped := range []string{"--max-wals", "ETCD_METRICS"} {
 		if !strings.Contains(errs.String(), "setting="+dropped+"\n") || !strings.Contains(string(log), `"setting":"`+dropped+`"`) {
 			t.Errorf("%s is not named in stderr %q and the log %s", dropped, errs, log)
 		}

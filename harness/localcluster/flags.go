@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -96,13 +97,20 @@ func withoutUnknown(flags []string) (kept []string) {
 	return kept
 }
 
-var flagName = regexp.MustCompile(`^--?([a-z][^=]*)`)
+var (
+	flagName       = regexp.MustCompile(`^--?([a-z][^=]*)`)
+	configFileFlag = regexp.MustCompile(`^--?config-file($|=.)`)
+)
 
 // CheckFlags checks the flags that the user passes to the members. It is called before any member is started, so that a
 // mistake is reported only once. It also refuses flags that upkeep local must set itself, such as the addresses of the
 // members.
 func (p Plan) CheckFlags(environ []string) error {
 	p.BasePort = cmp.Or(p.BasePort, DefaultPort)
+	if slices.ContainsFunc(p.Flags, configFileFlag.MatchString) {
+		return errors.New("--config-file cannot be used with upkeep local: all members would read the same names and " +
+			"ports from it")
+	}
 	for _, s := range p.Specs() {
 		cfg, err := p.Parse(s.Number, environ)
 		switch {
@@ -112,8 +120,6 @@ func (p Plan) CheckFlags(environ []string) error {
 			return err
 		case p.Virtual && cfg.Tracing.Enabled:
 			return errors.New("--enable-distributed-tracing is not possible in virtual time")
-		case cfg.File != "":
-			return errors.New("--config-file cannot be used with upkeep local: all members would read the same names and ports from it")
 		}
 		unchanged := func(flag, got, want string) error {
 			if got != want {

@@ -67,11 +67,14 @@ func TestPasswordIsKeptOrRefused(t *testing.T) {
 
 func TestBlanksInYAML(t *testing.T) {
 	for text, want := range map[string]string{
-		"a:\n\u00a0\u00a0b: 1": "line 2 has a no-break space",
-		"a:\u00a01":            "line 1 has a no-break space",
-		"a: /data\u00a0# SSD":  "line 1 has a no-break space",
-		"a: [/b/,\u00a0/c/]":   "line 1 has a no-break space",
-		"a: '/my\u00a0data'":   "line 1 has a no-break space",
+		"a:\n\u00a0\u00a0b: 1": "line 2 has a special space",
+		"a:\u00a01":            "line 1 has a special space",
+		"a:\n\u3000b: 1":       "line 2 has a special space, U+3000",
+		"a:\n\u2002b: 1":       "line 2 has a special space, U+2002",
+		"a:\n\u200b b: 1":      "line 2 has a special space, U+200B",
+		"a: /data\u00a0# SSD":  "line 1 has a special space",
+		"a: [/b/,\u00a0/c/]":   "line 1 has a special space",
+		"a: '/my\u00a0data'":   "line 1 has a special space",
 		"a:\n\tb: 1":           "line 2 is indented with a tab",
 		"a:\n  b: 1\n  \tc: 1": "line 3 is indented with a tab",
 	} {

@@ -166,7 +166,7 @@ func TestFileAsSaved(t *testing.T) {
 	for text, want := range map[string]string{
 		"name: M\xfcnchen":                        "line 1: the text is neither UTF-8",
 		strings.ReplaceAll(plain, "  ", "\t"):     "line 4 is indented with a tab",
-		strings.ReplaceAll(plain, "  ", "\u00a0"): "line 4 has a no-break space",
+		strings.ReplaceAll(plain, "  ", "\u00a0"): "line 4 has a special space",
 		"a: &a [*a]": "possibly because one refers to itself",
 	} {
 		if _, err := Parse([]string{"--config-file", configFile(t, text)}, nil); err == nil || !strings.Contains(err.Error(), want) {

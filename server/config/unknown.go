@@ -12,7 +12,8 @@ import (
 )
 
 // This file decides what happens to a variable or a key that names no option. etcd ignores those, so one that may be
-// meant for etcd, or for another program, only causes a warning. One that is meant for Upkeep stops the start.
+// meant for etcd, or for another program, only causes a warning. One that is meant for Upkeep, or for a vital setting
+// (vital.go), stops the start.
 
 // meant returns the option that the writer of an unknown name probably had in mind, or nil. exact reports whether the
 // name is wrong only in its prefix.
@@ -41,16 +42,19 @@ var serviceVariable = lazyregexp.New(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|P
 func (p *parser) unknownVariable(pair string) error {
 	const unrecognized, field = "unrecognized environment variable", "environment-variable"
 	name, value, _ := strings.Cut(pair, "=")
-	ours := strings.HasPrefix(clean(name), "UPKEEP_")
+	mustApply := strings.HasPrefix(clean(name), "UPKEEP_")
 	o, exact := p.meant(name)
-	if o == nil && ours {
+	if o == nil && mustApply {
 		o = p.meantOwn(name)
+	}
+	if vital := p.mistypedVital(name); vital != nil {
+		o, mustApply = vital, true
 	}
 	switch value = clean(value); {
 	case o == nil, o.noEnv, o.name == "version", serviceVariable.MatchString(pair):
 		p.warn(unrecognized, field, name)
 	case o.given && o.lastText == value: // as in a unit file with --data-dir=${UPKEEP_DATA_DIR}
-	case value != "" && (ours || (exact && o.upkeepOnly)):
+	case value != "" && (mustApply || (exact && o.upkeepOnly)):
 		return fmt.Errorf("environment variable %q is not a setting; did you mean %s? Rename or unset it",
 			name, o.env())
 	default:
@@ -66,8 +70,14 @@ func (p *parser) unknownKey(name string, value textfile.Value) error {
 		p.warn(ignored, "key", name)
 		return nil
 	}
-	if o := p.ownInside(name, value); o != nil {
+	if section := Nearest(name, securitySections()); section != "" && len(value.Fields) > 0 {
+		return fmt.Errorf("unknown key; did you mean %s?", section)
+	}
+	if o := p.misplaced(name, value); o != nil {
 		return fmt.Errorf("unknown key; did you mean %s, outside of any section?", o.name)
+	}
+	if o := p.mistypedVital(name); o != nil && !value.IsBlank() {
+		return fmt.Errorf("unknown key; did you mean %s?", o.name)
 	}
 	ours := strings.HasPrefix(name, "upkeep")
 	o, _ := p.meant(name)
@@ -87,17 +97,18 @@ func (p *parser) unknownKey(name string, value textfile.Value) error {
 	return nil
 }
 
-// ownInside returns an option of Upkeep that is indented below another key, or nil. The keys of a known section arrive
-// here with its prefix, as in peer-users-file. An option that is set does not count, because it may be
+// misplaced returns a vital option, or one of Upkeep, that is indented below another key, or nil. The keys of a known
+// section arrive here with its prefix, as in socket-users-file. An option that is set does not count, because it may be
 // merged from an anchor.
-func (p *parser) ownInside(name string, value textfile.Value) *option {
+func (p *parser) misplaced(name string, value textfile.Value) *option {
 	for _, prefix := range []string{"", "peer-", "socket-", "discovery-"} {
-		if o := p.option(strings.TrimPrefix(name, prefix)); o != nil && o.upkeepOnly && !o.given {
+		o := p.option(strings.TrimPrefix(name, prefix))
+		if o != nil && !o.given && (o.upkeepOnly || (o.isVital() && !value.IsBlank())) {
 			return o
 		}
 	}
 	for _, inner := range slices.Sorted(maps.Keys(value.Fields)) {
-		if o := p.ownInside(inner, value.Fields[inner]); o != nil {
+		if o := p.misplaced(inner, value.Fields[inner]); o != nil {
 			return o
 		}
 	}
@@ -108,9 +119,12 @@ func (p *parser) ownInside(name string, value textfile.Value) *option {
 func (p *parser) secondDocument(text string, first int) error {
 	for i, line := range textfile.Lines(text) {
 		key, _, _ := strings.Cut(line, ":")
-		if o := p.option(normalKey(key)); i+1 >= first && o != nil && o.upkeepOnly {
+		key = normalKey(key)
+		o := p.option(key)
+		mustApply := slices.Contains(securitySections(), key) || (o != nil && (o.upkeepOnly || o.isVital()))
+		if i+1 >= first && mustApply {
 			return fmt.Errorf("line %d: %s would be ignored, because it is in a second YAML document: remove the ---",
-				i+1, o.name)
+				i+1, key)
 		}
 	}
 	p.warn("ignored the rest of the config file, which is a second YAML document: remove the ---",

@@ -28,8 +28,8 @@ const usageHead = `Usage:
     Print the version, as upkeep --version does.
 
   upkeep --config-file FILE
-    Read the settings from a YAML or JSON file. Flags and environment variables
-    are then ignored.
+    Read the settings from a YAML or JSON file. It replaces the flags and
+    variables of etcd. Those marked (own) override it.
 
   upkeep completion bash|zsh|fish|powershell
     Print a script that completes commands and flags in this shell.

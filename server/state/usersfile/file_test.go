@@ -61,7 +61,7 @@ var mistakes = map[string]string{
 
 	withRoot + "a: {password-file: unmarked}":  "unmarked: the password contains a zero byte",
 	withRoot + "a: {password-file: truncated}": "truncated: the password contains U+FFFD",
-	withShop + "  read: [/a/,\u00a0/b/]":       "line 4 has a no-break space",
+	withShop + "  read: [/a/,\u00a0/b/]":       "line 4 has a special space",
 	withShop + "  read: [/caf\xe9/]":           "line 4: the text is neither UTF-8",
 
 	withShop + "  write:\n  - /shop/\n  - # /cart/\n": "line 6: the list item is not a prefix",
