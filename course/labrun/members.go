@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -65,66 +62,4 @@ func call[R any](m localcluster.Member, f func(*grpc.ClientConn) (R, error)) (re
 	}
 	defer conn.Close()
 	return f(conn)
-}
-
-var memberVariable = regexp.MustCompile(`^(url|peer|id|dir)([1-9])$`)
-
-// Variable implements lab.Cluster.
-func (r *Runner) Variable(name string) string {
-	m := memberVariable.FindStringSubmatch(name)
-	if m == nil {
-		return ""
-	}
-	number, _ := strconv.Atoi(m[2])
-	member, err := r.member(number)
-	if err != nil {
-		return ""
-	}
-	switch m[1] {
-	case "url":
-		return member.ClientURL
-	case "peer":
-		return member.PeerURL
-	case "dir":
-		if dir, err := filepath.Rel(r.Dir, member.DataDir); err == nil && filepath.IsLocal(dir) {
-			return filepath.ToSlash(dir) // the shell would remove backslashes
-		}
-		return filepath.ToSlash(member.DataDir)
-	}
-	return r.idOf(member.PeerURL)
-}
-
-// member returns the member with this number.
-func (r *Runner) member(number int) (localcluster.Member, error) {
-	for _, m := range r.Cluster.List() {
-		if m.Number == number {
-			return m, nil
-		}
-	}
-	return localcluster.Member{}, fmt.Errorf("there is no member %d", number)
-}
-
-// idOf returns the ID of the member with this peer URL, or "" if it has not joined the cluster. It caches the IDs,
-// because the cluster may be unable to answer later.
-func (r *Runner) idOf(peerURL string) string {
-	r.ids.Lock()
-	defer r.ids.Unlock()
-	if id := r.ids.byURL[peerURL]; id != "" {
-		return id
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	list, err := call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (*pb.MemberListResponse, error) {
-		return pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
-	})
-	if err != nil {
-		return ""
-	}
-	r.ids.byURL = map[string]string{}
-	for _, m := range list.Members {
-		for _, url := range m.PeerURLs {
-			r.ids.byURL[url] = strconv.FormatUint(m.ID, 16)
-		}
-	}
-	return r.ids.byURL[peerURL]
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"sync"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/course/lab"
@@ -56,10 +55,7 @@ type Runner struct {
 	Window io.Writer
 
 	services services
-	ids      struct {
-		sync.Mutex
-		byURL map[string]string // member IDs by peer URL
-	}
+	ids      memberIDs
 }
 
 // Prepare runs the commands that precede the first step of a lab. etcd is set if the members run etcd.

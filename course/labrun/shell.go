@@ -5,15 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
-	"strings"
 
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/course/lab"
 	"github.com/upkeep-kv/upkeep/course/shell"
 	"github.com/upkeep-kv/upkeep/course/vocabulary"
-	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // NewShell returns a shell for the lines that a learner types. It has the commands of labs and those in more, and the
@@ -34,7 +33,7 @@ func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *
 		if value, ok := session.Note(name); ok {
 			return func(context.Context) string { return value }
 		}
-		return r.variable(name)
+		return r.variables().lookUp(name)
 	}
 	return shell.New(config)
 }
@@ -51,15 +50,26 @@ func inMission(run shell.Command) shell.Command {
 
 // PromptShell returns a shell for a cluster without a lab, which may use the files in dir. It has the given commands,
 // and the variables and the commands write, wait and timeout of labs.
-func PromptShell(cluster *localcluster.Cluster, dir string, commands map[string]shell.Command) *shell.Shell {
-	r := &Runner{Cluster: cluster, Dir: dir, Root: dir, Virtual: cluster.Plan().Virtual}
-	config := r.shellConfig(nil)
-	config.Commands = maps.Clone(commands)
-	config.Commands["wait"], config.Commands["timeout"] = r.wait, timeout(timedOut)
-	config.Commands["write"] = func(ctx context.Context, c *shell.Call) error {
-		return r.writeTo(ctx, c, func() (*grpc.ClientConn, error) { return cluster.DialServing(ctx) })
+func PromptShell(cluster Observed, virtual bool, dir string, commands map[string]shell.Command) *shell.Shell {
+	commands = maps.Clone(commands)
+	commands["timeout"] = timeout(timedOut)
+	commands["wait"] = func(ctx context.Context, c *shell.Call) error {
+		d, err := lab.ParseWait(c.Args)
+		switch {
+		case err != nil:
+			return err
+		case virtual:
+			return c.Run(ctx, "advance", d.String())
+		}
+		return routine.Sleep(ctx, d)
 	}
-	return shell.New(config)
+	commands["write"] = func(ctx context.Context, c *shell.Call) error {
+		return writeTo(ctx, c, 0, func() (*grpc.ClientConn, error) { return cluster.DialServing(ctx) })
+	}
+	return shell.New(shell.Config{
+		Root: dir, Dir: dir, Commands: commands, Addresses: cluster.Endpoints,
+		Variable: variables{cluster, dir, &memberIDs{}}.lookUp,
+	})
 }
 
 // SessionCommand returns a command that passes its line to [lab.Session.Command].
@@ -87,20 +97,9 @@ func (r *Runner) shellConfig(endpoint func(context.Context) string) shell.Config
 	for _, name := range lab.Programs {
 		commands[name] = func(ctx context.Context, c *shell.Call) error { return r.program(ctx, c, endpoint) }
 	}
-	return shell.Config{Root: r.Root, Dir: r.Dir, Commands: commands, Addresses: r.Cluster.Endpoints, Variable: r.variable}
-}
-
-// variable implements shell.Config.Variable.
-func (r *Runner) variable(name string) func(context.Context) string {
-	switch {
-	case name == "rev":
-		return r.Revision
-	case name == "ENDPOINTS":
-		return func(context.Context) string { return strings.Join(r.Cluster.Endpoints(), ",") }
-	case memberVariable.MatchString(name):
-		return func(context.Context) string { return r.Variable(name) }
+	return shell.Config{
+		Root: r.Root, Dir: r.Dir, Commands: commands, Addresses: r.Cluster.Endpoints, Variable: r.variables().lookUp,
 	}
-	return nil
 }
 
 // Revision returns the highest revision of the members.

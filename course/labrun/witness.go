@@ -1,7 +1,6 @@
 package labrun
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -25,7 +24,7 @@ const (
 )
 
 // LastRevision returns the highest revision of the members, or 0 if none answers.
-func (r *Runner) LastRevision(ctx context.Context) int64 { return r.newest(ctx).Revision }
+func (r *Runner) LastRevision(ctx context.Context) int64 { return r.variables().newest(ctx).Revision }
 
 // IsIntact reports whether all members are connected, and have a leader.
 func (r *Runner) IsIntact(ctx context.Context) bool {
@@ -33,13 +32,6 @@ func (r *Runner) IsIntact(ctx context.Context) bool {
 	return err == nil && !slices.ContainsFunc(status.Members, func(m verbs.MemberStatus) bool {
 		return m.Cut || m.Role == "" || m.Role == "no leader"
 	})
-}
-
-// newest returns the member with the highest revision.
-func (r *Runner) newest(ctx context.Context) verbs.MemberStatus {
-	status, _ := r.Cluster.Status(ctx) // has no members after an error
-	byRevision := func(a, b verbs.MemberStatus) int { return cmp.Compare(a.Revision, b.Revision) }
-	return slices.MaxFunc(append(status.Members, verbs.MemberStatus{}), byRevision)
 }
 
 // Effect reports whether the cluster shows the effect of a put, a delete, a compaction, or a command that starts, ends
@@ -55,8 +47,8 @@ func (r *Runner) Effect(ctx context.Context, words []string, since int64) (revis
 	if !slices.Contains(lab.Programs, words[0]) || len(args) == 0 || len(args) != lengths[args[0]] {
 		return 0, false
 	}
-	newest := r.newest(ctx)
-	member, err := r.member(newest.Number)
+	newest := r.variables().newest(ctx)
+	member, err := r.variables().member(newest.Number)
 	if err != nil || newest.Revision == 0 {
 		return 0, false
 	}

@@ -15,11 +15,11 @@ import (
 
 // write is the command of labs, whose texts rely on the puts going to the first member.
 func (r *Runner) write(ctx context.Context, c *shell.Call) error {
-	return r.writeTo(ctx, c, r.Cluster.List()[0].Dial)
+	return writeTo(ctx, c, r.ByteTime, r.Cluster.List()[0].Dial)
 }
 
 // writeTo sends puts, one after another, and stops at the first that is refused.
-func (r *Runner) writeTo(ctx context.Context, c *shell.Call, dial func() (*grpc.ClientConn, error)) error {
+func writeTo(ctx context.Context, c *shell.Call, byteTime time.Duration, dial func() (*grpc.ClientConn, error)) error {
 	w, err := lab.ParseWrite(c.Args)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (r *Runner) writeTo(ctx context.Context, c *shell.Call, dial func() (*grpc.
 		}
 		revision = put.Header.Revision
 		if !isPlain(ctx) { // a pause would let the next step of a link overtake this one
-			time.Sleep((time.Duration(w.Bytes) * r.ByteTime).Truncate(time.Millisecond))
+			time.Sleep((time.Duration(w.Bytes) * byteTime).Truncate(time.Millisecond))
 		}
 	}
 	switch done {

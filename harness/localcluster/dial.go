@@ -25,9 +25,14 @@ func (c *Cluster) DialServing(ctx context.Context) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	return DialServing(members, c.config.Engine.ClientTLS)
+}
+
+// DialServing is like the method of Cluster, for the members of a cluster in another process. config may be nil.
+func DialServing(members []control.Member, config *tls.Config) (*grpc.ClientConn, error) {
 	at := slices.IndexFunc(members, func(m control.Member) bool { return m.State == "serving" && !m.Cut })
 	_, address, _ := strings.Cut(members[max(at, 0)].ClientURL, "://")
-	return dial(address, c.config.Engine.ClientTLS)
+	return dial(address, config)
 }
 
 // dial returns a connection to a member.

@@ -3,6 +3,7 @@ package tcpport
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 )
 
@@ -40,6 +41,9 @@ func (e *InUseError) Error() string {
 }
 
 func (e *InUseError) Unwrap() error { return e.Err }
+
+// User returns the process that uses a TCP address. Its PID is 0 if there is none, or if it is unknown.
+func User(address netip.AddrPort) InUseError { return find(address) }
 
 // Explain converts the error of a failed Listen on a TCP address to an *Error if the port is in use. It returns all other errors unchanged.
 func Explain(err error, address string) error {

@@ -60,7 +60,7 @@ func (p *prompt) openShell() (stopJobs func()) {
 	for _, name := range slices.Concat(vocabulary.Client, lab.Programs) {
 		commands[name] = p.runClient
 	}
-	p.shell = labrun.PromptShell(p.cluster.Cluster, absolute("."), commands)
+	p.shell = labrun.PromptShell(p.cluster, p.virtual, absolute("."), commands)
 	return p.shell.KeepJobs()
 }
 
@@ -78,8 +78,8 @@ func (p *prompt) runVerb(ctx context.Context, c *shell.Call) error {
 }
 
 // client returns upkeepctl with the endpoints of the cluster.
-func (i *instance) client() client.Program {
-	return client.Program{Path: findCtl(), Environ: i.commandEnviron(), Cluster: i.Cluster}
+func (p *prompt) client() client.Program {
+	return client.Program{Path: findCtl(), Environ: p.cluster.commandEnviron(), Cluster: p.cluster}
 }
 
 // runClient runs upkeepctl, also for the names of etcd's tools.
@@ -91,7 +91,7 @@ func (p *prompt) runClient(ctx context.Context, c *shell.Call) error {
 	if words := vocabulary.Operands(c.Args); len(words) > 0 && selfReporting[words[0]] != "" {
 		defer p.out.omitReports(selfReporting[words[0]])()
 	}
-	program := p.cluster.client()
+	program := p.client()
 	program.Patient = p.script
 	return program.Run(ctx, c)
 }

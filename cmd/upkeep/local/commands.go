@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/course/labrun"
 	"github.com/upkeep-kv/upkeep/course/shell"
 	"github.com/upkeep-kv/upkeep/course/vocabulary"
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	"github.com/upkeep-kv/upkeep/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
 )
 
@@ -28,14 +30,39 @@ func words(supports func(verbs.Verb) bool) []string {
 	return out
 }
 
+// promptCluster is the cluster of a prompt: an *instance of this process, or an attached one.
+type promptCluster interface {
+	client.Cluster
+	labrun.Observed
+	Supports(verbs.Verb) bool
+	// command executes a command of the cluster, and prints its answer. The login may be empty.
+	command(ctx context.Context, words []string, login fleet.Login) error
+	commandEnviron() []string
+	connectionHints() string
+	consoleURL() string
+}
+
 // prompt executes typed commands, one after the other.
 type prompt struct {
-	cluster *instance
+	cluster promptCluster
+	virtual bool
 	out     *quietOutput
 	editor  *editor.Editor
 	// script is set if the lines come from a pipe or a file. Nobody may read the errors, so they make the run fail.
 	script bool
 	shell  *shell.Shell
+}
+
+func newPrompt(cluster promptCluster, virtual bool, out *quietOutput, screen *editor.Editor) *prompt {
+	p := &prompt{cluster: cluster, virtual: virtual, out: out, editor: screen, script: !isTerminal(os.Stdin)}
+	screen.Complete = client.Completer{Cluster: cluster, Program: p.client(), Commands: words(cluster.Supports)}.Complete
+	return p
+}
+
+// isAttached reports whether the cluster runs in another process, and thus outlasts the prompt.
+func (p *prompt) isAttached() bool {
+	_, is := p.cluster.(attached)
+	return is
 }
 
 // play executes commands until the user quits or ctx ends. It also returns at the end of a script that has failed.
@@ -55,7 +82,7 @@ func (p *prompt) play(ctx context.Context) (failure error) {
 		switch {
 		case errors.Is(err, editor.ErrAbandoned):
 		case err != nil || ctx.Err() != nil:
-			if !p.editor.Edits() && failure == nil {
+			if !p.editor.Edits() && failure == nil && !p.isAttached() {
 				<-ctx.Done() // the cluster outlasts its input
 			}
 			return failure
@@ -98,11 +125,11 @@ func (p *prompt) execute(ctx context.Context, words []string) error {
 	case "kill", "stop", "pause", "cut":
 		defer p.out.delayReports()()
 	}
-	p.cluster.Offer(loginIn(func(name string) string { return cmp.Or(p.shell.Getenv(name), os.Getenv(name)) }))
-	user := localcluster.Caller{Origin: localcluster.AtPrompt, Dir: absolute("."), Terminal: p.cluster.w.terminal}
-	_, err := p.cluster.Execute(ctx, words, user)
-	if err == nil && user.Terminal && strings.EqualFold(words[0], "status") && p.cluster.console != "" {
-		fmt.Fprintln(p.out, "console", p.cluster.console)
+	login := loginIn(func(name string) string { return cmp.Or(p.shell.Getenv(name), os.Getenv(name)) })
+	err := p.cluster.command(ctx, words, login)
+	console := p.cluster.consoleURL()
+	if err == nil && isTerminal(os.Stdout) && strings.EqualFold(words[0], "status") && console != "" {
+		fmt.Fprintln(p.out, "console", console)
 	}
 	return err
 }
@@ -131,6 +158,10 @@ func (p *prompt) explain(ctx context.Context, topics []string) error {
 func (p *prompt) switchLogs(how string) error {
 	if how != "" && how != "on" && how != "off" {
 		return fmt.Errorf("logs takes no argument %q; usage: logs [on|off]", how)
+	}
+	if other, is := p.cluster.(attached); is {
+		return fmt.Errorf("the logs of a cluster in the background are in a file; in another terminal, run: %s",
+			commandFor(other.dir, "logs --follow"))
 	}
 	all := how == "on" || how == "" && !p.out.showsLogs()
 	if p.out.showLogs(all); all {

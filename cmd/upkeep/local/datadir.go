@@ -14,20 +14,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
 	"github.com/upkeep-kv/upkeep/harness/engine"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
-// The files of upkeep local in the data directory, besides those of the members and of refound.go.
-const (
-	// layoutFile shows that upkeep local has created the directory. It is locked while a cluster runs, and empty until
-	// the directory has members.
-	layoutFile = "upkeep-local.json"
-	// controlFile has the control URL of the running cluster. It counts only while layoutFile is locked.
-	controlFile = "control-url"
-	logName     = "upkeep-local.log"
-)
+// logName is the log in the data directory. The other files there are those of package project, of the members and of
+// refound.go.
+const logName = "upkeep-local.log"
 
 // layout is what a run remembers for the next one.
 type layout struct {
@@ -56,7 +51,7 @@ func openDataDir(path string) (*dataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
-	file, err := os.OpenFile(filepath.Join(path, layoutFile), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := os.OpenFile(filepath.Join(path, project.LayoutFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +63,7 @@ func openDataDir(path string) (*dataDir, error) {
 		return nil, errors.Join(err, file.Close())
 	}
 	left, _ := vfs.FindTemp(path, engine.SnapshotFiles)
-	for _, path := range append(left, d.at(controlFile)) {
+	for _, path := range append(left, d.at(project.ControlFile)) {
 		_ = os.Remove(path) // they do no harm
 	}
 	if _, err := os.Lstat(d.at(".gitignore")); err != nil {
@@ -86,7 +81,7 @@ func checkOwnership(path string) error {
 	foreign := ""
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case name == layoutFile:
+		case name == project.LayoutFile:
 			return nil
 		case name[0] == '.' && !e.IsDir(), name == "Thumbs.db", name == "desktop.ini", name == "lost+found":
 		default:
@@ -103,30 +98,17 @@ func checkOwnership(path string) error {
 	return err
 }
 
-// lock takes the lock. It waits for processes that only test it in isRunning.
+// lock takes the lock. It waits for processes that only test it in project.IsRunning.
 func (d *dataDir) lock() error {
 	for attempt := 0; ; attempt++ {
 		if err := vfs.LockFile(d.file, true); !errors.Is(err, vfs.ErrLocked) {
 			return err
 		}
-		if isRunning(d.path) || attempt == 1000 {
+		if project.IsRunning(d.path) || attempt == 1000 {
 			return fmt.Errorf("%s %w; end it with: %s", d.path, errInUse, commandFor(d.path, "stop"))
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-}
-
-// isRunning reports whether a process has locked a data directory. The system releases the lock of one that crashes.
-func isRunning(path string) bool {
-	file, err := os.Open(filepath.Join(path, layoutFile))
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	if err = vfs.LockFile(file, false); err == nil {
-		_ = vfs.UnlockFile(file) // closing the file also releases it, but not at once on every system
-	}
-	return errors.Is(err, vfs.ErrLocked)
 }
 
 func (d *dataDir) load() error {
@@ -181,7 +163,7 @@ func (d *dataDir) isDeleted() bool {
 func (d *dataDir) keepOwner() {
 	paths, _ := memberDirs(d.path) // best effort, like the change itself
 	for _, pattern := range []string{
-		"tls", nextDir, previousDir, layoutFile, logName + "*", engine.RescuedFiles, engine.KeptDir, ".gitignore",
+		"tls", nextDir, previousDir, project.LayoutFile, logName + "*", engine.RescuedFiles, engine.KeptDir, ".gitignore",
 	} {
 		found, _ := vfs.Find(d.path, pattern)
 		paths = append(paths, found...)
@@ -194,7 +176,7 @@ func (d *dataDir) keepOwner() {
 func (d *dataDir) close() error {
 	if !d.isDeleted() {
 		d.keepOwner()
-		_ = os.Remove(d.at(controlFile)) // it does not count without the lock
+		_ = os.Remove(d.at(project.ControlFile)) // it does not count without the lock
 	}
 	return errors.Join(vfs.UnlockFile(d.file), d.file.Close())
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 )
 
@@ -42,19 +43,19 @@ func TestDataDir(t *testing.T) {
 	create(t, dir, ".gitkeep", ".DS_Store", ".gitignore")
 	d, err := openDataDir(dir)
 	check(t, err)
-	if _, err := openDataDir(dir); !errors.Is(err, errInUse) || !isRunning(dir) {
+	if _, err := openDataDir(dir); !errors.Is(err, errInUse) || !project.IsRunning(dir) {
 		t.Errorf("second use at once: %v", err)
 	}
 	check(t, d.save(layout{Plan: localcluster.Plan{Members: 3, Flags: []string{"--a-longer-layout"}}}))
 	check(t, errors.Join(d.save(layout{Plan: localcluster.Plan{Members: 4, BasePort: 3000}}), d.close()))
-	create(t, dir, "m1/x", "m4/x", "kept/x", "mine/x", controlFile)
+	create(t, dir, "m1/x", "m4/x", "kept/x", "mine/x", project.ControlFile)
 	if d, err = openDataDir(dir); err != nil || d.saved.Members != 4 || d.saved.BasePort != 3000 {
 		t.Fatalf("second run: %+v, %v", d, err)
 	}
 	defer d.close()
 	check(t, d.removeMembers())
 	hasFiles(t, dir, map[string]string{
-		"m1/x": "", "m4/x": "", controlFile: "", "kept/x": "kept/x", "mine/x": "mine/x", ".gitignore": ".gitignore",
+		"m1/x": "", "m4/x": "", project.ControlFile: "", "kept/x": "kept/x", "mine/x": "mine/x", ".gitignore": ".gitignore",
 	})
 	for _, foreign := range []string{"notes.txt", ".git/HEAD"} {
 		dir := t.TempDir()
@@ -69,13 +70,13 @@ func TestDataDir(t *testing.T) {
 func TestInterruptedRefounding(t *testing.T) {
 	const next, gathered = nextDir + "/", nextDir + "/" + previousDir
 	renames := [][2]string{
-		{next + "temporary", next + layoutFile}, {"m1", gathered + "/m1"}, {"m2", gathered + "/m2"},
+		{next + "temporary", next + project.LayoutFile}, {"m1", gathered + "/m1"}, {"m2", gathered + "/m2"},
 		{gathered, previousDir}, {next + "m1", "m1"}, {next + "m2", "m2"}, {next + "m3", "m3"},
 	}
 	for done := range len(renames) + 1 {
 		dir := t.TempDir()
 		create(t, dir, "m1/x", "m2/x", next+"m1/x", next+"m2/x", next+"m3/x", gathered+"/.keep")
-		check(t, os.WriteFile(filepath.Join(dir, layoutFile), []byte(`{"members":2,"basePort":2379}`), 0o600))
+		check(t, os.WriteFile(filepath.Join(dir, project.LayoutFile), []byte(`{"members":2,"basePort":2379}`), 0o600))
 		check(t, os.WriteFile(filepath.Join(dir, renames[0][0]), []byte(`{"members":3,"basePort":2379}`), 0o600))
 		for _, r := range renames[:done] {
 			check(t, os.Rename(filepath.Join(dir, r[0]), filepath.Join(dir, r[1])))
@@ -85,7 +86,7 @@ func TestInterruptedRefounding(t *testing.T) {
 		members, want := 2, map[string]string{"m1/x": "m1/x", "m2/x": "m2/x", next + "m1/x": ""}
 		if done > 0 {
 			members, want = 3, map[string]string{
-				"m1/x": next + "m1/x", "m2/x": next + "m2/x", "m3/x": next + "m3/x", next + layoutFile: "",
+				"m1/x": next + "m1/x", "m2/x": next + "m2/x", "m3/x": next + "m3/x", next + project.LayoutFile: "",
 				previousDir + "/m1/x": "m1/x", previousDir + "/m2/x": "m2/x",
 			}
 		}

@@ -1,6 +1,7 @@
 // Package local is the command `upkeep local`, which runs a whole cluster on this machine. docs/local.md is its manual.
 //
 //	upkeep local                    foreground.go   a prompt in this terminal
+//	                                attach.go       only the prompt, if the cluster runs in the background
 //	upkeep local --demo             demo.go         the same with a load and a fast clock
 //	upkeep local start              start.go        a cluster in a detached process, without a prompt
 //	upkeep local --json             json.go         for the program that has started this one

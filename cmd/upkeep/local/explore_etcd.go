@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
@@ -165,7 +166,7 @@ func listenAsEtcd(ctx context.Context, urls []url.URL) (listeners []net.Listener
 			listen, network = net.Listen, "unix"
 		} else if u.Port() == strconv.Itoa(localcluster.DefaultPort) {
 			search := remote{url: os.Getenv(controlVariable)}
-			_ = search.call(ctx, http.MethodPost, "vacate", &reply{}) // after an error, the port is reported as in use
+			_ = search.call(ctx, http.MethodPost, "/local/vacate", fleet.Login{}, &reply{}) // after an error, the port is reported as in use
 		}
 		l, err := listen(network, address)
 		if err != nil {

@@ -9,9 +9,10 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/prompt/editor"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/history"
+	"github.com/upkeep-kv/upkeep/harness/localcluster"
 )
 
 // runInForeground runs a cluster, and executes the lines on standard input.
@@ -25,8 +26,7 @@ func (o *options) runInForeground(ctx context.Context) error {
 	o.atPrompt = screen.Edits()
 	out, color := o.quiet(screen), o.useColor(o.terminal)
 	return o.runForUser(ctx, out, color, func(ctx context.Context, i *instance, serves <-chan struct{}) error {
-		p := &prompt{cluster: i, out: out, editor: screen, script: !isTerminal(os.Stdin)}
-		screen.Complete = client.Completer{Cluster: i.Cluster, Program: i.client(), Commands: words(o.Supports)}.Complete
+		p := newPrompt(i, o.Virtual, out, screen)
 		if p.script || o.Virtual {
 			select {
 			case <-serves:
@@ -36,6 +36,15 @@ func (o *options) runInForeground(ctx context.Context) error {
 		}
 		return p.play(ctx)
 	})
+}
+
+func (i *instance) consoleURL() string { return i.console }
+
+func (i *instance) command(ctx context.Context, words []string, login fleet.Login) error {
+	i.Offer(login)
+	user := localcluster.Caller{Origin: localcluster.AtPrompt, Dir: absolute("."), Terminal: i.w.terminal}
+	_, err := i.Execute(ctx, words, user)
+	return err
 }
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

@@ -18,7 +18,7 @@ var commonCommands = [][2]string{
 	{"pause MEMBER", "suspend it, until resume; cut partitions it, until join"},
 	{"logs", "show all logs of the members, or hide them again"},
 	{"help connect", "show how to use the cluster from another terminal"},
-	{"quit", "stop all members and exit, as Ctrl-D does"},
+	{"quit", "exit like Ctrl-D; only a cluster in the background remains"},
 }
 
 // purposes groups the commands of package verbs.
@@ -37,7 +37,7 @@ var purposes = [][2]string{
 const (
 	aboutMembers = "MEMBER is a number, leader or follower. Several are possible, as in kill 2 3.\n"
 
-	quitHelp  = "Stop all members and exit, as Ctrl-D does."
+	quitHelp  = "Exit, as Ctrl-D does. This stops all members, unless they run in the background."
 	logsHelp  = "Show all logs of the members, or only their errors. Without an argument, switch between the two."
 	writeHelp = "Put values of a size to a key, as in write 20 k 500KB. A # in the key becomes the number of the put."
 	ctlHelp   = "Run upkeepctl, also for words that the cluster has, too, such as defrag. " +

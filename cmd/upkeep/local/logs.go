@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
@@ -74,7 +75,7 @@ func (l *logFile) close() error {
 
 // printLogs executes the command "logs". With a data directory, it also works after the cluster has ended.
 func (o *options) printLogs() error {
-	path, runs := filepath.Join(o.Dir, logName), func() bool { return isRunning(o.Dir) }
+	path, runs := filepath.Join(o.Dir, logName), func() bool { return project.IsRunning(o.Dir) }
 	if o.controlURL() != "" {
 		r, err := o.connect()
 		if err != nil {

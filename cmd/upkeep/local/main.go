@@ -57,9 +57,12 @@ func runLocal(args []string) error {
 	case o.mode == "exec":
 		return o.runExec()
 	}
+	background := o.inBackground() // may wait, and must not keep Ctrl-C from ending the program
 	ctx, cancel := untilSignal()
 	defer cancel()
 	switch {
+	case background != nil:
+		return o.attach(ctx, background)
 	case o.explore:
 		return o.runExplorer(ctx)
 	case o.json:

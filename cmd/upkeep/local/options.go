@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
 	"github.com/upkeep-kv/upkeep/harness/faults"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
@@ -24,7 +25,8 @@ const usageFormat = `Usage:
 
   upkeep local [flags] [-- flags of every member]
     Run a whole cluster on this machine until you quit, with one process per
-    member. The next run continues with the same data and flags.
+    member. The next run continues with the same data and flags. If the cluster
+    runs in the background, only open the prompt on it.
 
   upkeep local --demo
     Run a cluster with a small shop and a fast clock, and watch in a browser how
@@ -125,8 +127,8 @@ func Flags() (*flag.FlagSet, string) {
 
 func defaultOptions() *options {
 	return &options{
-		Plan: localcluster.Plan{Members: 3, BasePort: localcluster.DefaultPort, Dir: "upkeep-local"}, shell: defaultShell,
-		color: "auto", speed: 1, seed: 1, faults: faults.Schedulable, instances: 1, given: map[string]bool{},
+		Plan:  localcluster.Plan{Members: 3, BasePort: localcluster.DefaultPort, Dir: project.DataDir},
+		shell: defaultShell, color: "auto", speed: 1, seed: 1, faults: faults.Schedulable, instances: 1, given: map[string]bool{},
 		patience: slowStart,
 	}
 }

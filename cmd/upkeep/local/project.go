@@ -1,28 +1,30 @@
 package local
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"os"
-	"path/filepath"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // clusterDir returns the data directory of the existing cluster that a command line means. Without --data-dir, this is
-// the nearest one in the working directory or its parents.
-//
-// The search ends at the root of a git repository, because a cluster above it belongs to another project. It passes
-// over the clusters of other users, who would otherwise receive a password, and decide what `env` prints.
+// that of the project.
 func (o *options) clusterDir() string {
 	if _, err := os.Lstat(o.Dir); o.given["data-dir"] || err == nil {
 		return o.Dir
 	}
-	for dir := absolute("."); dir != filepath.Dir(dir); {
-		if _, err := os.Lstat(filepath.Join(dir, ".git")); err == nil {
-			break
-		}
-		dir = filepath.Dir(dir)
-		found := filepath.Join(dir, o.Dir)
-		if _, err := os.Stat(filepath.Join(found, layoutFile)); err == nil && isOwn(found) {
-			return found
+	return cmp.Or(project.Find(), o.Dir)
+}
+
+// withPortOwner adds to the error for a port that is in use how to stop the local cluster that has it, if there is one.
+func withPortOwner(err error) error {
+	if used, ok := errors.AsType[*tcpport.InUseError](err); ok {
+		if dir := project.UsingPort(used); dir != "" {
+			return fmt.Errorf("%w\nanother local cluster has this port; end it with: %s", err, commandFor(dir, "stop"))
 		}
 	}
-	return o.Dir
+	return err
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
 	"github.com/upkeep-kv/upkeep/harness/engine"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
@@ -29,7 +30,7 @@ const nextDir, previousDir = "next-members", "previous-members"
 // if none had data.
 func (d *dataDir) refound(ctx context.Context, plan localcluster.Plan, force bool) (source string, err error) {
 	if source, err = d.prepareMembers(ctx, plan, force); err != nil {
-		_ = os.Remove(d.at(nextDir, layoutFile)) // it must never outlast the members that it describes
+		_ = os.Remove(d.at(nextDir, project.LayoutFile)) // it must never outlast the members that it describes
 		return "", errors.Join(fmt.Errorf("the cluster is unchanged: %w", err), os.RemoveAll(d.at(nextDir)))
 	}
 	return source, d.completeRefounding()
@@ -57,18 +58,18 @@ func (d *dataDir) prepareMembers(ctx context.Context, plan localcluster.Plan, fo
 	if err != nil {
 		return "", err
 	}
-	return source, vfs.WriteFile(vfs.OS{}, d.at(nextDir, "temporary"), d.at(nextDir, layoutFile), text)
+	return source, vfs.WriteFile(vfs.OS{}, d.at(nextDir, "temporary"), d.at(nextDir, project.LayoutFile), text)
 }
 
 // completeRefounding executes the steps 3 and 4, or removes the traces of an incomplete step 1.
 func (d *dataDir) completeRefounding() error {
-	text, err := os.ReadFile(d.at(nextDir, layoutFile))
+	text, err := os.ReadFile(d.at(nextDir, project.LayoutFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return os.RemoveAll(d.at(nextDir))
 	}
 	var next layout
 	if err := cmp.Or(err, json.Unmarshal(text, &next)); err != nil {
-		return fmt.Errorf("reading %s: %w", d.at(nextDir, layoutFile), err)
+		return fmt.Errorf("reading %s: %w", d.at(nextDir, project.LayoutFile), err)
 	}
 	if err := swapMembers(d.path); err != nil {
 		return err

@@ -2,7 +2,6 @@ package local
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,12 +10,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
-	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // runRemote executes a command for a cluster that another process runs.
@@ -31,8 +30,8 @@ func (o *options) runRemote() error {
 	}
 	r, err := o.connect()
 	switch {
-	case errors.Is(err, errNotRunning) && o.stops():
-		fmt.Printf("%v in %s\n", errNotRunning, o.Dir)
+	case errors.Is(err, project.ErrNotRunning) && o.stops():
+		fmt.Printf("%v in %s\n", project.ErrNotRunning, o.Dir)
 		return nil
 	case err != nil:
 		return err
@@ -40,13 +39,12 @@ func (o *options) runRemote() error {
 		fmt.Print(assignments(o.shell, "", replacing(r.Environ)))
 		return nil
 	case o.stops():
-		if err = r.print(context.Background(), "quit"); err == nil {
+		if err = r.print(context.Background(), os.Stdout, "quit", fleet.Login{}); err == nil {
 			r.awaitRelease()
 		}
 		return err
 	}
-	query := url.Values{"word": o.words, "dir": {absolute(".")}, "terminal": {fmt.Sprint(isTerminal(os.Stdout))}}
-	return r.print(context.Background(), "line?"+query.Encode())
+	return r.print(context.Background(), os.Stdout, lineRoute(o.words), loginIn(os.Getenv))
 }
 
 // remote is a cluster of another process. It is only ever reached through its control port, and never by a signal,
@@ -61,8 +59,6 @@ const (
 	answerTimeout = 30 * time.Second
 	pollInterval  = 50 * time.Millisecond
 )
-
-var errNotRunning = errors.New("no cluster is running")
 
 // controlURL returns the URL from the environment, unless the command line names a directory.
 func (o *options) controlURL() string {
@@ -79,7 +75,7 @@ func (o *options) connect() (*remote, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
-	if err := r.describe(ctx); err != nil {
+	if err := project.Describe(ctx, r.url, &r.description); err != nil {
 		return nil, fmt.Errorf("the cluster in %s does not answer: %w; unset the variable, or use --data-dir",
 			controlVariable, err)
 	}
@@ -90,56 +86,45 @@ func (o *options) connect() (*remote, error) {
 func connectTo(dir string) (*remote, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
-	if _, err := os.ReadFile(filepath.Join(dir, layoutFile)); errors.Is(err, fs.ErrPermission) {
+	if _, err := os.ReadFile(filepath.Join(dir, project.LayoutFile)); errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("%w; only the user who has started a cluster can control it", err)
 	}
-	for isRunning(dir) {
-		if r := (&remote{url: readControlURL(dir), dir: dir}); r.describe(ctx) == nil {
-			return r, nil
-		}
-		if routine.Sleep(ctx, pollInterval) != nil {
-			return nil, fmt.Errorf("%s %w, which does not answer: it is suspended, is still copying data, or is "+
-				"an earlier release; look at its terminal", dir, errInUse)
-		}
+	r := &remote{dir: dir}
+	var err error
+	switch r.url, err = project.Await(ctx, dir, &r.description); {
+	case errors.Is(err, project.ErrNotRunning):
+		return nil, fmt.Errorf("%w in %s; start it with: %s", err, dir, commandFor(dir, "start"))
+	case err != nil:
+		return nil, fmt.Errorf("%s %w, which does not answer: it is suspended, is still copying data, or is "+
+			"an earlier release; look at its terminal", dir, errInUse)
 	}
-	return nil, fmt.Errorf("%w in %s; start it with: %s", errNotRunning, dir, commandFor(dir, "start"))
-}
-
-// readControlURL returns "" unless the file is complete.
-func readControlURL(dir string) string {
-	text, _ := os.ReadFile(filepath.Join(dir, controlFile))
-	if line, complete := strings.CutSuffix(string(text), "\n"); complete {
-		return line
-	}
-	return ""
+	return r, nil
 }
 
 // awaitRelease waits until a cluster that has stopped no longer holds its directory.
 func (r *remote) awaitRelease() {
-	for end := time.Now().Add(answerTimeout); r.dir != "" && isRunning(r.dir) && time.Now().Before(end); {
-		if now := readControlURL(r.dir); now != "" && now != r.url {
+	for end := time.Now().Add(answerTimeout); r.dir != "" && project.IsRunning(r.dir) && time.Now().Before(end); {
+		if now := project.ControlURL(r.dir); now != "" && now != r.url {
 			return // the next run has begun
 		}
 		time.Sleep(pollInterval / 10)
 	}
 }
 
-func (r *remote) describe(ctx context.Context) error {
-	err := r.call(ctx, http.MethodGet, "describe", &r.description)
-	if err == nil && r.Plan.Members == 0 {
-		return errors.New("its port belongs to something else")
-	}
-	return err
+// lineRoute returns the route that executes a command.
+func lineRoute(words []string) string {
+	query := url.Values{"word": words, "dir": {absolute(".")}, "terminal": {fmt.Sprint(isTerminal(os.Stdout))}}
+	return "line?" + query.Encode()
 }
 
 // print sends a command, and prints its answer.
-func (r *remote) print(ctx context.Context, route string) error {
+func (r *remote) print(ctx context.Context, out io.Writer, route string, login fleet.Login) error {
 	var said reply
-	if err := r.call(ctx, http.MethodPost, route, &said); err != nil {
+	if err := r.call(ctx, http.MethodPost, "/local/"+route, login, &said); err != nil {
 		return fmt.Errorf("the cluster has not answered: %w", err)
 	}
 	if said.Message != "" {
-		fmt.Println(said.Message)
+		fmt.Fprintln(out, said.Message)
 	}
 	if said.Error != "" {
 		return errors.New(said.Error)
@@ -147,21 +132,14 @@ func (r *remote) print(ctx context.Context, route string) error {
 	return nil
 }
 
-// call sends a request, and waits for the end of the response.
-func (r *remote) call(ctx context.Context, method, route string, result any) error {
-	request, err := http.NewRequestWithContext(ctx, method, r.url+"/local/"+route, nil)
+// call sends a request, and waits for the end of the response. The login may be empty.
+func (r *remote) call(ctx context.Context, method, path string, login fleet.Login, result any) error {
+	request, err := http.NewRequestWithContext(ctx, method, r.url+path, nil)
 	if err != nil {
 		return err
 	}
-	if login := loginIn(os.Getenv); login.Name != "" && strings.HasPrefix(route, "line?") {
+	if login.Name != "" {
 		request.SetBasicAuth(url.QueryEscape(login.Name), login.Password) // the name may contain a colon
 	}
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // without a proxy
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	err = json.NewDecoder(response.Body).Decode(result)
-	_, _ = io.Copy(io.Discard, response.Body) // the response to quit ends with an error
-	return err
+	return project.Send(request, result)
 }

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/project"
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/subprocess"
 )
 
@@ -36,21 +38,25 @@ func (o *options) runStart() error {
 	for ctx.Err() == nil {
 		r, err := connectTo(o.Dir)
 		switch {
-		case errors.Is(err, errNotRunning):
+		case errors.Is(err, project.ErrNotRunning):
 			err = o.detach(ctx)
 		case err != nil:
 		case o.differsFrom(r.description):
-			return fmt.Errorf("the cluster in %s is already running, and is unchanged; to apply these flags, first run: %s",
-				o.Dir, commandFor(o.Dir, "stop"))
+			return errUnchanged(o.Dir)
 		default:
 			fmt.Println("the cluster is already running")
-			err = r.print(ctx, "banner")
+			err = r.print(ctx, os.Stdout, "banner", fleet.Login{})
 		}
 		if err != exitStatus(lostRace) {
 			return err
 		}
 	}
 	return context.Cause(ctx)
+}
+
+func errUnchanged(dir string) error {
+	return fmt.Errorf("the cluster in %s is already running, and is unchanged; to apply these flags, first run: %s",
+		dir, commandFor(dir, "stop"))
 }
 
 // differsFrom reports whether the command line asks for something else than the running cluster.

@@ -88,7 +88,7 @@ func TestBackground(t *testing.T) {
 	first := d.run("mkdir upkeep-local; touch upkeep-local/.gitkeep; "+start+" & "+start+"; wait $!", "already running")
 	d.run("ctl put 'a b' v; upkeep local expect 'a b'", "is expected to stay")
 	d.exits(1, "upkeep local start --fresh", "already running, and is unchanged")
-	d.exits(1, "upkeep local --fresh", "in use by another upkeep local")
+	d.exits(1, "upkeep local --fresh", "already running, and is unchanged")
 	d.exits(1, "upkeep local kill 2 7", "there is no member 7")
 	d.run("upkeep local kill follower; upkeep local start follower", `m\d was killed`, `m\d serves clients`)
 	d.run("upkeep local remove 2; upkeep local alarm nospace; upkeep local stop 3", "m3 has stopped")

@@ -21,8 +21,11 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/upkeep-kv/upkeep/course/shell"
 	"github.com/upkeep-kv/upkeep/course/vocabulary"
+	"github.com/upkeep-kv/upkeep/harness/control"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/child"
 	"github.com/upkeep-kv/upkeep/internal/tty"
@@ -41,6 +44,13 @@ func Beside(name string) string {
 	return path
 }
 
+// Cluster is a local cluster, which may run in another process.
+type Cluster interface {
+	List() []localcluster.Member
+	Members(context.Context) ([]control.Member, error)
+	DialServing(context.Context) (*grpc.ClientConn, error)
+}
+
 // Program is a client on the disk.
 type Program struct {
 	Path string
@@ -49,7 +59,7 @@ type Program struct {
 	// Environ is the environment, to which the variables of the shell are added.
 	Environ []string
 	// Cluster is the cluster that the program talks to.
-	Cluster *localcluster.Cluster
+	Cluster Cluster
 	// Patient replaces the usual timeout of five seconds with a minute, for all commands.
 	Patient bool
 	// Verbatim turns the guards off, for a command that is part of a lab.

@@ -15,13 +15,12 @@ import (
 	"github.com/upkeep-kv/upkeep/course/lab"
 	"github.com/upkeep-kv/upkeep/course/shell"
 	"github.com/upkeep-kv/upkeep/course/vocabulary"
-	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 // Completer finds the choices for the Tab key. It is best effort, so an error only leads to fewer choices.
 type Completer struct {
-	Cluster *localcluster.Cluster
+	Cluster Cluster
 	// Program knows its subcommands and flags.
 	Program Program
 	// Commands are the words with which a command can begin.

@@ -23,6 +23,9 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 )
 
+// Default is the endpoint without flags and variables, outside of a project with a local cluster.
+const Default = "127.0.0.1:2379"
+
 // Source contains the flags that determine the endpoints.
 type Source struct {
 	// LookupSRV finds SRV records. The default is that of net.DefaultResolver.
@@ -36,7 +39,8 @@ type Source struct {
 
 // Register adds the flags.
 func (s *Source) Register(f *pflag.FlagSet) {
-	f.StringSliceVar(&s.given, "endpoints", []string{"127.0.0.1:2379"}, "gRPC endpoints of the members")
+	f.StringSliceVar(&s.given, "endpoints", []string{Default},
+		"gRPC endpoints of the members; in a project, the default is its local cluster")
 	f.BoolVar(&s.acceptsNonTLS, "insecure-discovery", true, "accept SRV records for endpoints without TLS")
 	f.StringVarP(&s.domain, "discovery-srv", "d", "", "domain whose SRV records name the endpoints")
 	f.StringVar(&s.service, "discovery-srv-name", "", "service name in those SRV records")

@@ -1,4 +1,4 @@
-package local
+package project
 
 import "golang.org/x/sys/windows"
 
