@@ -25,6 +25,8 @@
 // refused with FailedPrecondition, which the sender logs once. If the receiver's log has not reached that position, the stream is
 // refused with Unavailable. All other calls name their receiver, too; see addressee.go.
 //
+// Each call carries a pass, by which the receiver can confirm its sender; see dialback.go.
+//
 // The hello also has the release of the sender. The owner of the transport may exclude a peer because of it.
 //
 // If a peer does not provide this service, it may be a member of etcd. If its version confirms this, the transport uses etcd's protocol

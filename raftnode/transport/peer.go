@@ -93,6 +93,8 @@ type peer struct {
 		// refusal is the reason for which the peer last refused this member's hello.
 		refusal string
 		lost    bool // the loss of the peer has been logged
+		// failure is the reason why the last control stream has ended or could not be opened, while there is none.
+		failure error
 	}
 }
 
@@ -167,11 +169,12 @@ func (p *peer) hint(urls []string) {
 
 // dial returns a connection that uses the peer's route each time it connects.
 func (p *peer) dial() (*grpc.ClientConn, error) {
-	return p.transport.dialWith(p.route.urls(), 1, p.id, func(ctx context.Context, _ string) (net.Conn, error) {
+	urls := p.route.urls()
+	return p.transport.dialWith(urls, 1, func(ctx context.Context, _ string) (net.Conn, error) {
 		return p.route.dial(ctx, func(ctx context.Context, url string) (net.Conn, string, error) {
 			return p.transport.connectFor(ctx, url, "h2")
 		})
-	})
+	}, p.transport.addressing(p.id, urls[0])...)
 }
 
 func (p *peer) activeSince() time.Time {
@@ -205,6 +208,7 @@ func (p *peer) becomeActive() {
 	p.mu.Lock()
 	p.mu.since, p.mu.refusal = time.Now(), ""
 	p.mu.lost = false
+	p.mu.failure = nil
 	p.mu.Unlock()
 	p.log.Info("peer became active", hexField("peer-id", p.id))
 	p.log.Info("established TCP streaming connection with remote peer") // the entry scripts of etcd images wait for this line
@@ -222,6 +226,7 @@ func (p *peer) becomeInactive(cause error) {
 		p.mu.silent, p.mu.heard = time.Now(), true
 	}
 	p.mu.since, p.mu.lost = time.Time{}, true
+	p.mu.failure = cause
 	p.mu.Unlock()
 	if wasActive {
 		p.transport.config.Observer.PeerActive(p.id, false)
@@ -274,12 +279,13 @@ func (p *peer) ping(ctx context.Context) error {
 
 // dial returns a connection that tries the given URLs in turn each time it connects. to is the member that its calls are meant for, or 0.
 func (t *Transport) dial(addresses []string, to uint64) (*grpc.ClientConn, error) {
-	return t.dialWith(addresses, len(addresses), to, t.connect)
+	return t.dialWith(addresses, len(addresses), t.connect, t.addressing(to, addresses[0])...)
 }
 
 // dialWith returns a connection that calls connect for the first n addresses in turn, until one call succeeds. connect may also dial the
 // other addresses, so the timeout is longer if any of the addresses requires TLS.
-func (t *Transport) dialWith(addresses []string, n int, to uint64, connect func(ctx context.Context, address string) (net.Conn, error),
+func (t *Transport) dialWith(addresses []string, n int,
+	connect func(ctx context.Context, address string) (net.Conn, error), options ...grpc.DialOption,
 ) (*grpc.ClientConn, error) {
 	builder := manual.NewBuilderWithScheme("peer")
 	var endpoints []resolver.Endpoint
@@ -296,7 +302,7 @@ func (t *Transport) dialWith(addresses []string, n int, to uint64, connect func(
 		return nil, err
 	}
 	target := url.URL{Scheme: "peer", Path: "/" + cmp.Or(first.Host, "localhost")} // escapes the % of an IPv6 zone
-	return grpc.NewClient(target.String(), append(t.addressing(to),
+	return grpc.NewClient(target.String(), append(options,
 		grpc.WithResolvers(builder),
 		grpc.WithContextDialer(connect),
 		// connect already returns a TLS connection if one is required.

@@ -66,6 +66,7 @@ func (t *Transport) NewServer(options ...grpc.ServerOption) *grpc.Server {
 // Register adds the peer service to an existing server. A server from NewServer is faster, and also checks the receiver of calls without a hello.
 func (t *Transport) Register(server grpc.ServiceRegistrar) {
 	peerpb.RegisterPeerServer(server, &service{transport: t})
+	t.RegisterDialback(server)
 }
 
 // service implements the calls that peers make.
