@@ -69,7 +69,7 @@ func (s *Server) openServices() {
 	s.publication = reconfig.Publication{
 		ID: s.id, Name: s.cfg.Name, ClientURLs: s.cfg.ClientURLs(), PlainLog: s.cfg.PlainLog, Joined: s.cfg.Joins(),
 		Node: s.node, Store: r.Store, Cluster: r.Cluster, Log: s.log, Reached: s.reached,
-		Replaced: r.Changed.State, PlainMembers: r.Changed.PlainMembers, Ready: s.life.Ready, Logger: s.logger,
+		Replaced: r.Changed.State, Programs: r.Changed.Programs, Ready: s.life.Ready, Logger: s.logger,
 		Moved: &atomic.Pointer[[]string]{},
 	}
 }

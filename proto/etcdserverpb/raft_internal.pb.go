@@ -696,7 +696,9 @@ type ClusterMemberAttrSetRequest struct {
 	// The latest wish that the member knows. Every member repeats it, because members of etcd do not store it.
 	PlainLogWish *PlainLogWish `protobuf:"bytes,1003,opt,name=plain_log_wish,json=plainLogWish,proto3" json:"plain_log_wish,omitempty"`
 	// Whether the member was started with --join, so that the cluster may promote and remove it by itself.
-	Joined        bool `protobuf:"varint,1004,opt,name=joined,proto3" json:"joined,omitempty"`
+	Joined bool `protobuf:"varint,1004,opt,name=joined,proto3" json:"joined,omitempty"`
+	// Whether the member confirms its calls when it is called back; see upkeep.peerpb.Dialback.
+	ConfirmsCalls bool `protobuf:"varint,1005,opt,name=confirms_calls,json=confirmsCalls,proto3" json:"confirms_calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -776,6 +778,13 @@ func (x *ClusterMemberAttrSetRequest) GetPlainLogWish() *PlainLogWish {
 func (x *ClusterMemberAttrSetRequest) GetJoined() bool {
 	if x != nil {
 		return x.Joined
+	}
+	return false
+}
+
+func (x *ClusterMemberAttrSetRequest) GetConfirmsCalls() bool {
+	if x != nil {
+		return x.ConfirmsCalls
 	}
 	return false
 }
@@ -1057,7 +1066,7 @@ const file_proto_etcdserverpb_raft_internal_proto_rawDesc = "" +
 	"Attributes\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vclient_urls\x18\x02 \x03(\tR\n" +
-	"clientUrls\"\xc3\x02\n" +
+	"clientUrls\"\xeb\x02\n" +
 	"\x1bClusterMemberAttrSetRequest\x12\x1b\n" +
 	"\tmember_ID\x18\x01 \x01(\x04R\bmemberID\x12L\n" +
 	"\x11member_attributes\x18\x02 \x01(\v2\x1f.upkeep.etcdserverpb.AttributesR\x10memberAttributes\x12\x1a\n" +
@@ -1065,7 +1074,8 @@ const file_proto_etcdserverpb_raft_internal_proto_rawDesc = "" +
 	"\tlog_index\x18\xe9\a \x01(\x04R\blogIndex\x12\x1c\n" +
 	"\tplain_log\x18\xea\a \x01(\bR\bplainLog\x12H\n" +
 	"\x0eplain_log_wish\x18\xeb\a \x01(\v2!.upkeep.etcdserverpb.PlainLogWishR\fplainLogWish\x12\x17\n" +
-	"\x06joined\x18\xec\a \x01(\bR\x06joined\"8\n" +
+	"\x06joined\x18\xec\a \x01(\bR\x06joined\x12&\n" +
+	"\x0econfirms_calls\x18\xed\a \x01(\bR\rconfirmsCalls\"8\n" +
 	"\fPlainLogWish\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05plain\x18\x02 \x01(\bR\x05plain\"E\n" +

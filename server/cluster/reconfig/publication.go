@@ -36,11 +36,11 @@ type Publication struct {
 	// Reached is called with each position before the position is published.
 	Reached func(raftnode.Position)
 	// Moved contains the client URLs after this member has got another address. They replace ClientURLs. Moved may be nil.
-	Moved        *atomic.Pointer[[]string]
-	Replaced     <-chan struct{} // signals that a state transfer replaced the state
-	PlainMembers <-chan struct{} // signals that the number of members that need a plain log changed
-	Ready        <-chan struct{} // closed when this member serves clients
-	Logger       *zap.Logger
+	Moved    *atomic.Pointer[[]string]
+	Replaced <-chan struct{} // signals that a state transfer replaced the state
+	Programs <-chan struct{} // signals that the result of Cluster.Programs changed
+	Ready    <-chan struct{} // closed when this member serves clients
+	Logger   *zap.Logger
 }
 
 // Publish publishes this member for the first time after a start. It retries until it succeeds, and returns false if ctx ends first.
@@ -105,7 +105,7 @@ func (p Publication) ProposeWish(ctx context.Context, wish membership.PlainLogWi
 	r := &pb.ClusterMemberAttrSetRequest{
 		Member_ID: p.ID, MemberAttributes: &pb.Attributes{Name: p.Name, ClientUrls: p.ClientURLs},
 		LogTerm: reached.Term, LogIndex: reached.Index, PlainLog: p.PlainLog,
-		Joined: p.Joined,
+		Joined: p.Joined, ConfirmsCalls: true,
 	}
 	if wish.Time != 0 {
 		r.PlainLogWish = &pb.PlainLogWish{Time: wish.Time, Plain: wish.Plain}
@@ -114,8 +114,8 @@ func (p Publication) ProposeWish(ctx context.Context, wish membership.PlainLogWi
 }
 
 // Renew publishes this member again every publicationInterval, if the revision has changed since the last time. It also does so whenever
-// the number of members that need a plain log changes. This number may be wrong after a member has received its state from a member that
-// runs etcd, because this state does not show which members run Upkeep.
+// a member changes its program. etcd and earlier releases do not store all that this member has published, so it is
+// missing in the state that such a program leaves behind, or sends to another member.
 //
 // Renew publishes for the first time as soon as the member serves clients. This position includes the entry that Publish has written. So if
 // the directory is later replaced with a copy from before this start, the other members detect it, even if nothing else was written.
@@ -124,12 +124,13 @@ func (p Publication) Renew(ctx context.Context) {
 		return
 	}
 	published := int64(0) // the revision of the store at the last publication
-	publishedPlain := 0   // the number of members that needed a plain log at the last publication
+	var publishedFor membership.Programs
 	for {
-		if revision, plain := p.Store.Revision(), p.Cluster.CountPlain(); revision != published || plain != publishedPlain {
+		revision, programs := p.Store.Revision(), p.Cluster.Programs()
+		if revision != published || programs != publishedFor {
 			switch err := p.Propose(ctx); {
 			case err == nil:
-				published, publishedPlain = revision, plain
+				published, publishedFor = revision, programs
 			case ctx.Err() == nil:
 				p.Logger.Warn("cannot publish how far the log reaches, will try again", zap.Error(err))
 			}
@@ -137,7 +138,7 @@ func (p Publication) Renew(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.PlainMembers:
+		case <-p.Programs:
 		case <-time.After(publicationInterval):
 		}
 	}

@@ -30,7 +30,7 @@ func (m *Machine) setMemberAttributes(batch *backend.Batch, r *pb.ClusterMemberA
 	attributes := r.GetMemberAttributes()
 	m.Members.SetAttributes(batch, membership.Member{
 		ID: r.Member_ID, Name: attributes.GetName(), ClientURLs: attributes.GetClientUrls(), LogTerm: r.LogTerm, LogIndex: r.LogIndex,
-		PlainLog: r.PlainLog, Joined: r.Joined,
+		PlainLog: r.PlainLog, Joined: r.Joined, ConfirmsCalls: r.ConfirmsCalls,
 	})
 	if w := r.PlainLogWish; w != nil {
 		m.Members.SetPlainLogWish(batch, membership.PlainLogWish{Time: w.Time, Plain: w.Plain})

@@ -140,6 +140,38 @@ func (c *Cluster) CountPlain() int {
 // the case if a member needs a plain log, a client has requested one, a downgrade is enabled, or no member is known yet.
 func (c *Cluster) PlainLog() bool { return c.plain.Load() }
 
+// AllConfirmCalls reports whether there are members, and all have published that they confirm their calls. It is false
+// while a member has never started, because it may start as etcd.
+func (c *Cluster) AllConfirmCalls() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, m := range c.mu.members {
+		if !m.ConfirmsCalls {
+			return false
+		}
+	}
+	return len(c.mu.members) > 0
+}
+
+// Programs counts the members whose programs do not store all that other members publish.
+type Programs struct {
+	Plain           int // see CountPlain
+	WithoutDialback int // the members that have published themselves without ConfirmsCalls
+}
+
+// Programs returns the current numbers.
+func (c *Cluster) Programs() Programs {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	p := Programs{Plain: c.countPlainLocked()}
+	for _, m := range c.mu.members {
+		if len(m.ClientURLs) > 0 && !m.ConfirmsCalls {
+			p.WithoutDialback++
+		}
+	}
+	return p
+}
+
 // ID returns the cluster ID.
 func (c *Cluster) ID() uint64 { return c.id }
 
@@ -383,6 +415,7 @@ func (c *Cluster) SetAttributes(batch Batch, published Member) {
 		return
 	}
 	m.Name, m.ClientURLs, m.Joined = published.Name, published.ClientURLs, published.Joined
+	m.ConfirmsCalls = published.ConfirmsCalls
 	if published.LogTerm != 0 {
 		m.LogTerm, m.LogIndex, m.PlainLog = published.LogTerm, published.LogIndex, published.PlainLog
 	} else {

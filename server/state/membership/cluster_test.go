@@ -184,6 +184,41 @@ func TestPlainLog(t *testing.T) {
 	}
 }
 
+func TestPrograms(t *testing.T) {
+	b, err := backend.Open(backend.Config{Path: filepath.Join(t.TempDir(), "db")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	c := New(1, 1)
+	publish := func(id, logTerm uint64, confirmsCalls bool) func(*backend.Batch) {
+		m := Member{ID: id, Name: "m", ClientURLs: []string{"http://m:1"}, LogTerm: logTerm}
+		m.ConfirmsCalls = confirmsCalls
+		return func(b *backend.Batch) { c.SetAttributes(b, m) }
+	}
+	for i, step := range []struct {
+		change     func(*backend.Batch)
+		programs   Programs
+		allConfirm bool
+	}{
+		{func(*backend.Batch) {}, Programs{}, false},
+		{func(b *backend.Batch) { c.Apply(b, add(1, "http://a:1")) }, Programs{}, false},
+		{publish(1, 2, true), Programs{}, true},
+		{func(b *backend.Batch) { c.Apply(b, add(2, "http://b:1")) }, Programs{}, false},
+		{publish(2, 0, false), Programs{Plain: 1, WithoutDialback: 1}, false},
+		{publish(2, 2, true), Programs{}, true},
+		{publish(2, 2, false), Programs{WithoutDialback: 1}, false},
+		{func(b *backend.Batch) { c.Apply(b, remove(2)) }, Programs{}, true},
+	} {
+		batch := b.Begin()
+		step.change(batch)
+		batch.Commit(uint64(i+1), 1)
+		if c.Programs() != step.programs || c.AllConfirmCalls() != step.allConfirm {
+			t.Errorf("step %d: %+v, all confirm their calls: %v", i, c.Programs(), c.AllConfirmCalls())
+		}
+	}
+}
+
 // The request with the latest time wins, in whatever order requests are applied. It survives a restart.
 func TestPlainLogWish(t *testing.T) {
 	b, err := backend.Open(backend.Config{Path: filepath.Join(t.TempDir(), "db")})

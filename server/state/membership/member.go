@@ -26,6 +26,8 @@ type Member struct {
 	PlainLog bool `json:"upkeepPlainLog,omitempty"`
 	// Joined is set if the member was started with --join. The cluster may then promote and remove it by itself.
 	Joined bool `json:"upkeepJoined,omitempty"`
+	// ConfirmsCalls is set if the member has last published itself with a program that answers a dialback.
+	ConfirmsCalls bool `json:"upkeepConfirmsCalls,omitempty"`
 }
 
 // NeedsPlainLog reports whether this member needs a plain log, which contains only entries that etcd understands. A member that has always

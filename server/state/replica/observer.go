@@ -39,12 +39,12 @@ type observer struct {
 	slow    requestlog.Slow
 
 	// Only the apply goroutine uses the fields below.
-	began        time.Time     // when the current entry began
-	spent        time.Duration // the time from began to the end of the previous command
-	reported     bool          // whether the governor knows of the current entry
-	plainMembers int           // last result of Cluster.CountPlain
-	plain        bool          // last result of Cluster.PlainLog
-	loading      time.Time     // when the installation of a received state began
+	began    time.Time           // when the current entry began
+	spent    time.Duration       // the time from began to the end of the previous command
+	reported bool                // whether the governor knows of the current entry
+	programs membership.Programs // last result of Cluster.Programs
+	plain    bool                // last result of Cluster.PlainLog
+	loading  time.Time           // when the installation of a received state began
 }
 
 func (o *observer) EntryBegins() { o.began, o.spent, o.reported = time.Now(), 0, false }
@@ -115,10 +115,10 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 // published sends signals to the channels in State.Changed.
 func (o *observer) published() {
 	cluster, changed := o.state.Cluster, &o.state.Changed
-	foreign, plain := o.plainMembers, o.plain
-	o.plainMembers, o.plain = cluster.CountPlain(), cluster.PlainLog()
-	if o.plainMembers != foreign {
-		Signal(changed.PlainMembers)
+	programs, plain := o.programs, o.plain
+	o.programs, o.plain = cluster.Programs(), cluster.PlainLog()
+	if o.programs != programs {
+		Signal(changed.Programs)
 	}
 	if o.plain == plain {
 		return

@@ -56,21 +56,21 @@ type State struct {
 // Changes signals changes of the state. Each channel has capacity 1 and one receiver. Sending never blocks: a pending signal also covers
 // later changes. A plain log contains only entries that etcd understands; see package proposal.
 type Changes struct {
-	Alarms       chan struct{} // an alarm was raised or lowered
-	Day          chan struct{} // the same, for the record of the last day
-	Corrupt      chan struct{} // the same, for a member that may be outvoted
-	Plain        chan struct{} // an alarm was raised or lowered, or the log became plain or stopped being plain
-	Version      chan struct{} // the cluster version was set, or a downgrade was enabled or cancelled
-	State        chan struct{} // a state transfer replaced the state
-	PlainMembers chan struct{} // the number of members that need a plain log changed
-	OwnLog       chan struct{} // the log is no longer plain, so it may contain commands that only Upkeep understands
+	Alarms   chan struct{} // an alarm was raised or lowered
+	Day      chan struct{} // the same, for the record of the last day
+	Corrupt  chan struct{} // the same, for a member that may be outvoted
+	Plain    chan struct{} // an alarm was raised or lowered, or the log became plain or stopped being plain
+	Version  chan struct{} // the cluster version was set, or a downgrade was enabled or cancelled
+	State    chan struct{} // a state transfer replaced the state
+	Programs chan struct{} // the result of Cluster.Programs changed
+	OwnLog   chan struct{} // the log is no longer plain, so it may contain commands that only Upkeep understands
 }
 
 // NewChanges returns a Changes in which no signal is pending.
 func NewChanges() Changes {
 	return Changes{
 		Alarms: make(chan struct{}, 1), Plain: make(chan struct{}, 1), Version: make(chan struct{}, 1), State: make(chan struct{}, 1),
-		PlainMembers: make(chan struct{}, 1), OwnLog: make(chan struct{}, 1), Day: make(chan struct{}, 1),
+		Programs: make(chan struct{}, 1), OwnLog: make(chan struct{}, 1), Day: make(chan struct{}, 1),
 		Corrupt: make(chan struct{}, 1),
 	}
 }
