@@ -36,15 +36,15 @@ func (s *Server) newSelfCheck(o *boot.Opened, opts Options) *selfcheck.Checker {
 
 // openGuard opens the check of the addresses from which calls come.
 func (s *Server) openGuard(o *boot.Opened) {
-	s.guard = perimeter.New(perimeter.Config{
-		Settings: s.cfg.Config, Cluster: s.replica.Cluster, HasUsers: s.replica.Auth.Enabled, Lookup: s.boot.Lookup,
-		Logger: s.logger,
-	})
-	var contacts []string
+	founding, _ := s.dir.ReadFounding(s.disk.Files()) // openJoining reports the error
+	contacts := founding.Contacts
 	for _, m := range o.Contacts {
 		contacts = append(contacts, m.PeerURLs...)
 	}
-	s.guard.Expect(contacts)
+	s.guard = perimeter.New(perimeter.Config{
+		ID: s.id, Settings: s.cfg.Config, Cluster: s.replica.Cluster, Contacts: contacts,
+		HasUsers: s.replica.Auth.Enabled, Lookup: s.boot.Lookup, Transport: s.transport, Logger: s.logger,
+	})
 	s.guard.Announce(s.hasPublished())
 }
 

@@ -70,7 +70,7 @@ func (s *Server) maintained() executor.Member {
 		Jobs: &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
 		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
 		Settings: s.room, WriteRate: o.WriteRate.PerSecond, Forced: s.lineage.Record.Survivor == s.id,
-		RefusedClients: s.guard.RefusedClients,
+		Guard: s.guard,
 	}
 }
 

@@ -5,8 +5,8 @@ func accessMutations() []mutation {
 	return []mutation{{
 		what:    "access: every address belongs to the cluster",
 		pkg:     "server/cluster/perimeter",
-		old:     "case !isRemote || g.own.has(ip):",
-		mutated: "case !isRemote || ip.IsValid():",
+		old:     "return g.own.has(ip) || g.dialback.confirms(call, ip)",
+		mutated: "return ip.IsValid() || g.dialback.confirms(call, ip)",
 		tests:   []suite{{"server/cluster/perimeter", "TestOwnMachines"}},
 	}, {
 		what:    "access: a page whose name leads to the member counts as its own",

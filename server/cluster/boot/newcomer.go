@@ -116,7 +116,7 @@ func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.C
 	}
 	defer probe.Close()
 	n.asker = joining.Asker{Transport: probe, Secret: secret}
-	stop := n.network.serveQuestions(ports, secret, n.answer, &n.callers)
+	stop := n.network.serveQuestions(ports, n.asker, n.answer, &n.callers)
 	defer stop()
 	n.began = time.Now()
 	for interval := shortestAskInterval; ; interval = min(2*interval, longestAskInterval) {

@@ -33,6 +33,9 @@ type Note struct {
 	// Promote means that the member was a voter, and must be promoted again. After the member has fetched the state, the note contains
 	// only this field.
 	Promote bool `json:"promote,omitempty"`
+
+	// newID is the ID that Readmit has obtained. It is not stored, because Readmit can be repeated.
+	newID uint64
 }
 
 // NotePath returns the path of the note, which need not exist.

@@ -91,7 +91,7 @@ func runPreflight(o Options, listen Listen, lostLog bool, do func(*preflight) er
 	}
 	defer probe.Close()
 	r.asker = joining.Asker{Transport: probe, Secret: secret}
-	stop := r.network.serveQuestions(ports, secret, r.answer, &r.callers)
+	stop := r.network.serveQuestions(ports, r.asker, r.answer, &r.callers)
 	defer stop()
 	return do(r)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 
@@ -17,14 +18,30 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
-// readmit asks other members to remove this member, which has not started yet, and to add it again under a new ID.
-// server/cluster/reconfig/readmit.go describes the steps.
-func (r *rebuild) readmit(ctx context.Context, contacts [][]string) error {
+// Readmit asks other members to remove this member, which has lost its log and has not started yet, and to add it again
+// under a new ID. It returns the note for Rebuild. server/cluster/reconfig/readmit.go describes the steps.
+func Readmit(ctx context.Context, o Options, note Note, listen Listen) (Note, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	err := withRebuild(o, note, listen, func(r *rebuild, ports []net.Listener, contacts [][]string) error {
+		if err := r.readmit(ctx, ports, contacts); err != nil {
+			return err
+		}
+		note = r.note
+		note.newID = r.id
+		return nil
+	})
+	return note, err
+}
+
+func (r *rebuild) readmit(ctx context.Context, ports []net.Listener, contacts [][]string) error {
 	probe, err := r.network.newProbe(r.clusterID)
 	if err != nil {
 		return err
 	}
 	defer probe.Close()
+	stop := r.network.servePeers(newWaitingServer(probe, func([]string) {}), ports)
+	defer stop()
 	for {
 		var errs []error
 		for _, urls := range contacts {

@@ -64,7 +64,6 @@ type rebuild struct {
 
 	process string // random ID of this process
 	secret  joining.Secret
-	guard   *perimeter.Guard
 
 	transport    *transport.Transport
 	transferring time.Duration // the total time of all transfers
@@ -80,16 +79,29 @@ type Listen = func() ([]net.Listener, error)
 
 // Rebuild replaces the database of this member with a copy from another member. Call it before this member starts. The note contains the
 // reason. If there are other members, Rebuild calls the function listen, which must load the certificates and open the ports for peers.
+// If the member has lost its log, the note must be the result of Readmit.
 func Rebuild(ctx context.Context, o Options, note Note, listen Listen) error {
+	return withRebuild(o, note, listen, func(r *rebuild, ports []net.Listener, contacts [][]string) error {
+		return r.run(ctx, ports, contacts)
+	})
+}
+
+// rebuildStep is the work of Readmit or Rebuild. contacts are the peer URLs of possible members.
+type rebuildStep func(r *rebuild, ports []net.Listener, contacts [][]string) error
+
+// withRebuild executes a step, and adds the reason for the rebuild to its error.
+func withRebuild(o Options, note Note, listen Listen, step rebuildStep) error {
 	b := New(o)
 	defer b.Close()
-	b.Logger.Warn("taking the database of another member", zap.String("reason", note.Reason))
+	if note.newID == 0 { // otherwise, Readmit has logged it
+		b.Logger.Warn("taking the database of another member", zap.String("reason", note.Reason))
+	}
 	images := peers.NewImages(b.dir.Snap, b.Disk.Files(), b.Config.RequestTimeout(), nil, b.Logger)
 	r := &rebuild{
 		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
 		logOptions: b.walOptions(), note: note, images: images, process: rand.Text(),
 	}
-	err := r.run(ctx, listen)
+	err := r.open(listen, step)
 	if note.Automatic && errors.Is(err, ErrAlone) {
 		err = fmt.Errorf("%w; the state from before the restore is a snapshot in %s", err, b.dir.Safety())
 	}
@@ -99,7 +111,8 @@ func Rebuild(ctx context.Context, o Options, note Note, listen Listen) error {
 	return nil
 }
 
-func (r *rebuild) run(ctx context.Context, listen Listen) error {
+// open locks and reads the data directory, opens the ports, and calls step.
+func (r *rebuild) open(listen Listen, step rebuildStep) error {
 	lock, err := r.dir.lockWAL()
 	if err != nil {
 		return err
@@ -122,13 +135,11 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 	if r.secret, err = joining.ReadSecret(r.cfg.JoinTokenFile); err != nil {
 		return err
 	}
-	if r.note.Readmit != 0 {
-		patience, cancel := context.WithTimeout(ctx, joinTimeout)
-		defer cancel()
-		if err := r.readmit(patience, contacts); err != nil {
-			return err
-		}
-	}
+	return step(r, ports, contacts)
+}
+
+func (r *rebuild) run(ctx context.Context, ports []net.Listener, contacts [][]string) (err error) {
+	r.id = cmp.Or(r.note.newID, r.id)
 	settings := r.network.transportConfig(r.clusterID)
 	settings.ID = r.id
 	settings.FreeBytes = r.disk.Free
@@ -145,17 +156,17 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 
 // serve receives images and answers questions on the ports for peers, until stop is called.
 func (r *rebuild) serve(ctx context.Context, ports []net.Listener, contacts [][]string) (stop func()) {
-	r.guard = perimeter.New(perimeter.Config{
-		Settings: r.cfg, Cluster: membership.New(r.clusterID, 0), Lookup: r.network.names.Lookup, Logger: r.logger,
+	guard := perimeter.New(perimeter.Config{
+		ID: r.id, Settings: r.cfg, Cluster: membership.New(r.clusterID, 0), Contacts: slices.Concat(contacts...),
+		Lookup: r.network.names.Lookup, Transport: r.transport, Logger: r.logger,
 	})
-	r.guard.Expect(slices.Concat(contacts...))
 	ctx, cancel := context.WithCancel(ctx)
 	var guarding sync.WaitGroup
-	guarding.Go(func() { r.guard.Run(ctx) })
+	guarding.Go(func() { guard.Run(ctx) })
 
-	server := r.transport.NewServer(r.guard.ServerOptions()...)
+	server := r.transport.NewServer(guard.ServerOptions()...)
 	peerpb.RegisterJoiningServer(server, &joining.Service{
-		Secret: r.secret, Answer: r.self().answer, Proved: r.guard.Proved, Logger: r.logger,
+		Secret: r.secret, Answer: r.self().answer, Proved: guard.Proved, Logger: r.logger,
 	})
 	stopServer := r.network.servePeers(server, ports)
 	return func() {
@@ -172,8 +183,8 @@ func (r *rebuild) self() *preflight {
 	return self
 }
 
-// prove shows a member that this one knows the secret, if there is one. Behind a NAT, the member would otherwise take
-// it for a stranger.
+// prove shows a member that this one knows the secret, if there is one. If this one has moved, the member would
+// otherwise take it for a stranger.
 func (r *rebuild) prove(ctx context.Context, through *transport.Transport, peerURLs []string) {
 	if r.secret == nil || len(peerURLs) == 0 {
 		return
@@ -272,16 +283,13 @@ func (r *rebuild) learnMembers(ctx context.Context, contacts [][]string) error {
 			return &RemovedError{ID: r.id, Reported: true, dir: r.dir}
 		}
 		r.peers = r.peers[:0]
-		expected := slices.Concat(contacts...)
 		for _, m := range resp.Members {
 			if m.ID != r.id {
 				r.transport.UpdatePeer(m.ID, m.PeerURLs)
 				r.peers = append(r.peers, membership.Member{ID: m.ID, Name: m.Name, IsLearner: m.IsLearner})
-				expected = append(expected, m.PeerURLs...)
 				r.prove(ctx, r.transport, m.PeerURLs)
 			}
 		}
-		r.guard.Expect(expected)
 		return nil
 	}
 	return errors.Join(errs...)

@@ -324,9 +324,6 @@ func (m *Member) check(ctx context.Context) bool {
 		known = m.isSelf(ctx, slices.DeleteFunc(slices.Clone(listed), func(u string) bool { return !m.Settings.ReachesFromOutside(u) }))
 	}
 	others := m.IsReady() && m.HasLeader() && m.reachesOthers() // without a leader, it may not know all others
-	if others {
-		m.Guard.Expect(nil)
-	}
 	if !known || !others {
 		if found := m.search(ctx, listed); !known {
 			urls = found
@@ -470,7 +467,6 @@ func (m *Member) askEverybody(ctx context.Context, verify bool) map[string]*peer
 func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 	answers := m.askEverybody(ctx, false)
 	host := ""
-	var expected []string
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[u]; {
 		case a == nil:
@@ -479,13 +475,7 @@ func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 		case m.isSameCluster(a):
 			m.Transport.Hint(a.From.MemberId, []string{u})
 			host = a.YourHost
-			for _, one := range a.Members {
-				expected = append(expected, one.PeerURLs...)
-			}
 		}
-	}
-	if expected != nil {
-		m.Guard.Expect(expected)
 	}
 	if own != nil || host == "" {
 		return own

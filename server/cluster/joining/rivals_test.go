@@ -1,13 +1,17 @@
 package joining
 
 import (
+	"context"
+	"net"
 	"sync"
 	"testing"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
@@ -24,7 +28,17 @@ func TestOnlyOwnMachinesCompete(t *testing.T) {
 				t.Fatal(err)
 			}
 			cluster, yes := membership.New(1, 0), func() bool { return true }
-			guard := perimeter.New(perimeter.Config{Settings: settings, Cluster: cluster, Logger: zap.NewNop()})
+			offline, err := transport.New(transport.Config{
+				FS: vfs.OS{}, SnapDir: t.TempDir(),
+				Dial: func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(offline.Close)
+			guard := perimeter.New(perimeter.Config{
+				Settings: settings, Cluster: cluster, Transport: offline, Logger: zap.NewNop(),
+			})
 			var running sync.WaitGroup
 			running.Go(func() { guard.Run(t.Context()) })
 			t.Cleanup(running.Wait)

@@ -144,5 +144,14 @@ func (s *Starter) rebuildStopped(ctx context.Context, note boot.Note) error {
 	if !note.Automatic && note.Readmit == 0 {
 		s.replaced = errors.New(note.Reason)
 	}
+	if note.Readmit != 0 {
+		err := s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) (err error) {
+			note, err = boot.Readmit(ctx, o, note, listen)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
 	return s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) error { return boot.Rebuild(ctx, o, note, listen) })
 }

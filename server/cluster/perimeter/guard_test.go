@@ -27,9 +27,10 @@ const (
 	stranger = "203.0.113.66"
 )
 
-// site is a running Guard and its name server.
+// site is the running Guard of m1, its name server and its network.
 type site struct {
 	*Guard
+	*network
 	t    testing.TB
 	logs *observer.ObservedLogs
 
@@ -40,17 +41,23 @@ type site struct {
 }
 
 func start(t testing.TB, flags ...string) *site {
-	settings, err := config.Parse(append([]string{"--join=m1,m2,m3"}, flags...), nil)
+	return startWith(t, append([]string{"--join=m1,m2,m3"}, flags...)...)
+}
+
+func startWith(t testing.TB, flags ...string) *site {
+	settings, err := config.Parse(flags, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	core, logs := observer.New(zap.InfoLevel)
 	s := &site{t: t, logs: logs, names: map[string]string{"m1": m1, "m2": m2, "m3": "2001:db8::3"}}
+	s.network = newNetwork(t)
+	self := s.process(1, m1)
 	s.Guard = New(Config{
-		Settings: settings, Cluster: membership.New(1, 0), HasUsers: func() bool { return s.hasUsers },
-		Lookup: s.lookup,
-		Logger: zap.New(core),
+		ID: 1, Settings: settings, Cluster: membership.New(clusterID, 0), HasUsers: func() bool { return s.hasUsers },
+		Lookup: s.lookup, Transport: self.Transport, Logger: zap.New(core),
 	})
+	self.listen("m1", self.NewServer(s.ServerOptions()...))
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context()) })
 	t.Cleanup(running.Wait)
@@ -162,8 +169,8 @@ func TestMachineMoves(t *testing.T) {
 
 func TestRefusalEnds(t *testing.T) {
 	for name, cure := range map[string]func(*site){
-		"other members list it": func(s *site) { s.Expect([]string{"http://" + stranger + ":2380"}) },
-		"it proves the secret":  func(s *site) { s.Proved(4, stranger) },
+		"it becomes a member":  func(s *site) { s.add(4, stranger) },
+		"it proves the secret": func(s *site) { s.Proved(4, stranger) },
 	} {
 		virtual.Test(t, func(t *testing.T) {
 			s := start(t)

@@ -1,52 +1,145 @@
 package perimeter
 
 import (
+	"cmp"
 	"context"
-	"net/http"
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/internal/phrases"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
-// This file applies Guard.CheckPeer to the servers on the peer port.
+// This file has the rule for the peer port.
 
-// ServerOptions returns the options for a gRPC server on the peer port.
-func (g *Guard) ServerOptions() []grpc.ServerOption {
-	unary := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-		if err := g.checkCall(ctx, info.FullMethod); err != nil {
-			return nil, err
-		}
-		return next(ctx, req)
-	}
-	stream := func(server any, call grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		if err := g.checkCall(call.Context(), info.FullMethod); err != nil {
-			return err
-		}
-		return next(server, call)
-	}
-	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream)}
-}
-
-// checkCall lets any machine ask who runs at this address. Package joining checks a question that asks for more.
-func (g *Guard) checkCall(ctx context.Context, method string) error {
-	if method == peerpb.Joining_Ask_FullMethodName || method == peerpb.Peer_Members_FullMethodName {
+// CheckPeer returns an error unless a caller may act as a member. ctx is the context of the call, which has its pass.
+// The code of the error is Unavailable, so the caller tries again.
+func (g *Guard) CheckPeer(ctx context.Context, address string) error {
+	ip, isRemote := remote(address)
+	if !isRemote || !g.guardsPeers() {
 		return nil
 	}
-	caller, _ := peer.FromContext(ctx) // a server always sets it
-	return g.CheckPeer(ctx, caller.Addr.String())
+	err := g.judgePeer(ctx, ip)
+	if ctx.Err() == nil {
+		g.noteVerdict(transport.Caller(ctx), ip, err == nil)
+	}
+	return err
 }
 
-// Handler guards the handler for members of etcd.
-func (g *Guard) Handler(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := g.CheckPeer(r.Context(), r.RemoteAddr); err != nil {
-			// After the status 403, etcd would believe that it was removed, and stop.
-			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
-			return
+func (g *Guard) judgePeer(ctx context.Context, ip netip.Addr) error {
+	if g.admitsPeer(ctx, ip) {
+		return nil
+	}
+	refusal := status.Error(codes.Unavailable, g.explainToPeer(ip))
+	if g.peers.stands(ip) {
+		return refusal
+	}
+	if g.awaitPeer(ctx, ip, func() bool { return g.admitsPeer(ctx, ip) }) {
+		return nil
+	}
+	return g.refuse(ctx, ip, &g.peers, refusal)
+}
+
+// guardsPeers reports whether the peer port is only for the cluster's machines. Without --join, its operator has chosen
+// where to listen. The guard then only keeps the port from being a way around the passwords, and must refuse no member.
+func (g *Guard) guardsPeers() bool {
+	if g.Settings.RequiresPeerCerts() {
+		return false
+	}
+	return g.Settings.Joins() || (g.Cluster.AllConfirmCalls() && g.HasUsers())
+}
+
+// admitsPeer reports whether the present findings admit a call.
+func (g *Guard) admitsPeer(call context.Context, ip netip.Addr) bool {
+	// A member that has returned to etcd or to an earlier release must be admitted before it can publish this.
+	return g.isMachineCalling(call, ip) || (!g.Settings.Joins() && g.dialback.meetsMemberWithoutPasses())
+}
+
+// isMachineCalling reports whether a call is known to come from one of the cluster's machines.
+func (g *Guard) isMachineCalling(call context.Context, ip netip.Addr) bool {
+	return g.own.has(ip) || g.dialback.confirms(call, ip)
+}
+
+// awaitPeer looks the names up again, and then calls back. It reports whether isAdmitted becomes true.
+func (g *Guard) awaitPeer(ctx context.Context, ip netip.Addr, isAdmitted func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, callPatience)
+	defer cancel()
+	return g.own.await(ctx, ip) || g.dialback.await(ctx, isAdmitted)
+}
+
+// MayJoin reports whether a machine that asks for it may become a member. The caller has checked its secret, if the
+// cluster has one. Unlike CheckPeer, MayJoin also applies without users, where a policy can admit machines.
+func (g *Guard) MayJoin(ctx context.Context, address string) bool {
+	ip, isRemote := remote(address)
+	if !isRemote || g.Settings.JoinTokenFile != "" || g.Settings.RequiresPeerCerts() {
+		return true
+	}
+	return g.awaitPeer(ctx, ip, func() bool { return g.isMachineCalling(ctx, ip) })
+}
+
+func (g *Guard) explainToPeer(ip netip.Addr) string {
+	flag := "--initial-cluster"
+	if g.Settings.Joins() {
+		flag = "--join"
+	}
+	return fmt.Sprintf("%s is neither in %s %s, and no member confirms its calls: if a member has moved there, "+
+		"correct its peer URL with `member update`; if that needs a quorum, or if it has joined while the refusing "+
+		"member was down, add it to %[2]s there; otherwise, check that the refusing member reaches its peer URL",
+		ip, flag, phrases.UnknownCaller)
+}
+
+// refusedMember is the last refused call in the name of a member.
+type refusedMember struct {
+	from netip.Addr
+	at   time.Time
+}
+
+// noteVerdict records the verdict on a call, if the call names a member as its sender.
+func (g *Guard) noteVerdict(id uint64, ip netip.Addr, isAdmitted bool) {
+	if _, isListed := g.Cluster.Member(id); !isListed {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !isAdmitted {
+		g.mu.refused[id] = refusedMember{from: ip, at: time.Now()}
+	} else if g.mu.refused[id].from == ip {
+		delete(g.mu.refused, id)
+	}
+}
+
+// refusedAddress returns the address from which a member is trying in vain to connect, if it is.
+func (g *Guard) refusedAddress(id uint64) (ip netip.Addr, isRefused bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	last := g.mu.refused[id]
+	return last.from, time.Since(last.at) < g.Settings.ElectionTimeout+2*callPatience
+}
+
+// PeerRefusals has a line for each member that this one refuses, and for each one that refuses this member. Both sides
+// of a refusal return the same line.
+func (g *Guard) PeerRefusals() (lines []string) {
+	self, _ := g.Cluster.Member(g.ID)
+	for _, other := range g.Cluster.Members() {
+		if ip, isRefused := g.refusedAddress(other.ID); isRefused && other.ID != g.ID {
+			lines = append(lines, describeRefusal(self, other, g.explainToPeer(ip)))
 		}
-		next.ServeHTTP(w, r)
-	})
+		if reason := g.Transport.Unrecognized(other.ID); reason != "" {
+			lines = append(lines, describeRefusal(other, self, reason))
+		}
+	}
+	return lines
+}
+
+func describeRefusal(refusing, refused membership.Member, reason string) string {
+	name := func(m membership.Member) string { return cmp.Or(m.Name, identity.Hex(m.ID)) }
+	return fmt.Sprintf("%s refuses calls in the name of %s, whose peer URL is %s, because %s",
+		name(refusing), name(refused), strings.Join(refused.PeerURLs, ","), reason)
 }

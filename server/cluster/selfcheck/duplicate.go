@@ -3,11 +3,13 @@ package selfcheck
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -35,7 +37,7 @@ func (c *Checker) FindDuplicate(ctx context.Context) {
 		at := strings.Join(own.PeerURLs, ",")
 		switch {
 		case ctx.Err() != nil, c.ownCalls.Load() != before:
-		case err == nil:
+		case err == nil, c.isRefusedByDuplicate(ctx, own.PeerURLs, err):
 			c.Fail(fmt.Errorf("another process runs as member %s at %s: one of the two data directories, --data-dir %q and that of the other "+
 				"process, is a copy of the other; a member must run only once. Use the directory that was in use last, and delete the other. To have one more "+
 				"member, add it with `etcdctl member add` and start it with an empty directory", identity.Hex(c.ID), at, c.Dir.Root))
@@ -60,6 +62,17 @@ func (c *Checker) listedURLs(ctx context.Context, known []string) []string {
 		}
 	}
 	return known
+}
+
+// isRefusedByDuplicate reports whether an error of callItself comes from another process with this member's ID, which
+// takes this machine for a stranger.
+func (c *Checker) isRefusedByDuplicate(ctx context.Context, urls []string, err error) bool {
+	return strings.Contains(err.Error(), phrases.UnknownCaller) && slices.ContainsFunc(urls, func(u string) bool {
+		ctx, cancel := c.Transport.WithTimeout(ctx, peers.ReachTimeout, u)
+		defer cancel()
+		callee, err := c.Transport.CallBack(ctx, u, nil)
+		return err == nil && callee.ID == c.ID && !callee.IsSelf
+	})
 }
 
 // callItself returns nil if a process answers as this member at one of the URLs. This may be the current process.

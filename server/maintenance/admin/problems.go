@@ -85,7 +85,16 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 			add("the database of %s is damaged: %s", maintenance.NameOf(f), f.Damage)
 		}
 	}
-	if leader == 0 && reached < majority {
+	refusals := peerRefusals(members)
+	for _, refusal := range refusals {
+		if leader == 0 {
+			add("there is no leader and writes fail while %s", refusal)
+		} else {
+			found = append(found, warnings(refusal)...)
+		}
+	}
+	isRefused := len(refusals) > 0 // then members are running that do not count, and forcing would leave them behind
+	if leader == 0 && reached < majority && !isRefused {
 		var remedies []string
 		if len(silent) > 0 {
 			remedies = append(remedies, fmt.Sprintf("start %s, or repair the network", strings.Join(silent, " and ")))
@@ -110,7 +119,7 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		add("%s, and writes may wait for it; stop other programs that use the disk, or move the log to a faster one",
 			slow)
 	}
-	if leader == 0 && reached >= majority && !hasRival { // beside a forced member, there is no election
+	if leader == 0 && reached >= majority && !isRefused && !hasRival { // beside a forced member, there is no election
 		add("there is no leader and writes fail, although %s reaches %d of %d voters: wait for the election to end; "+
 			"if it does not, check the disks of the members and the network between them", s.Name, reached, voters)
 	}
@@ -124,6 +133,15 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		found = append(found, warnings(w.String())...)
 	}
 	return append(found, obstacles(lagging(members)...)...)
+}
+
+// peerRefusals returns a line for each member that refuses another one.
+func peerRefusals(members []*schedulepb.Figures) (lines []string) {
+	for _, f := range members {
+		lines = append(lines, f.PeerRefusals...)
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
 }
 
 // refusedClients names the machines whose clients the members refuse, or returns "".

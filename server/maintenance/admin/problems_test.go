@@ -33,6 +33,7 @@ func TestProblems(t *testing.T) {
 		return figures(id, name, func(f *schedulepb.Figures) { f.Time, f.ClockAhead = 1, int64(ahead) })
 	}
 	learner := func(f *schedulepb.Figures) { f.IsLearner = true }
+	refusing := func(f *schedulepb.Figures) { f.PeerRefusals = []string{"m0 refuses m1"} }
 	m0 := figures(1, "m0", nil)
 	for _, test := range []struct {
 		name    string
@@ -46,6 +47,21 @@ func TestProblems(t *testing.T) {
 		{
 			name: "two of three are down", members: []*schedulepb.Figures{m0, figures(2, "m1", silent), figures(3, "m2", silent)},
 			want: []string{"m0 reaches 1 of 3 voters and 2 are needed: start m1 and m2, or repair the network"},
+		},
+		{
+			name: "both sides report a refusal", leader: 1,
+			members: []*schedulepb.Figures{figures(1, "m0", refusing), figures(2, "m1", refusing)},
+			want:    []string{"m0 refuses m1"},
+		},
+		{
+			name:    "a refusal is no reason to check the disks",
+			members: []*schedulepb.Figures{figures(1, "m0", refusing), figures(2, "m1", nil)},
+			want:    []string{"writes fail while m0 refuses m1"},
+		},
+		{
+			name:    "a refusal is no reason to force",
+			members: []*schedulepb.Figures{figures(1, "m0", refusing), figures(2, "m1", silent)},
+			want:    []string{"writes fail while m0 refuses m1"},
 		},
 		{
 			name: "learners do not vote", members: []*schedulepb.Figures{m0, figures(2, "m1", silent), figures(3, "m2", learner)},

@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
 	"github.com/upkeep-kv/upkeep/server/cluster/peers"
+	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -83,8 +84,8 @@ type Member struct {
 	LogStalledFor func() time.Duration
 	// Expiring returns the warnings about certificates that expire. It may be nil.
 	Expiring func() []string
-	// RefusedClients returns the addresses of clients that this member does not serve. It may be nil.
-	RefusedClients func() []string
+	// Guard knows which clients and peers are refused. It may be nil.
+	Guard *perimeter.Guard
 	// LogSync returns how long the recent syncs of the log have taken.
 	LogSync func() time.Duration
 	// WritesWait reports whether a write to this member is waiting for room.

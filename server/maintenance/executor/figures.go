@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/quota/room"
 	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
+	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -42,8 +43,8 @@ type memberFigures struct {
 	votes  *reconfig.Votes
 	healer *repair.Healer
 
-	expiring       func() []string // see Member.Expiring
-	refusedClients func() []string // see Member.RefusedClients
+	expiring func() []string  // see Member.Expiring
+	guard    *perimeter.Guard // may be nil
 
 	// The space of the member.
 	limit      quota.Limit
@@ -123,8 +124,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	if m.expiring != nil {
 		f.ExpiringCertificates = m.expiring()
 	}
-	if m.refusedClients != nil {
-		f.RefusedClients = m.refusedClients()
+	if m.guard != nil {
+		f.RefusedClients = m.guard.RefusedClients()
+		f.PeerRefusals = m.guard.PeerRefusals()
 	}
 	f.Contacts = m.contacts()
 	f.VotersKnown = int64(m.votes.Known())

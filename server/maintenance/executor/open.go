@@ -61,9 +61,9 @@ func (m *Executor) openFigures() {
 		node: of.Node, peers: of.Transport, votes: of.Votes, healer: of.Healer,
 		limit: of.Limit, space: of.Space, account: m.Account,
 		writesWait: of.WritesWait, logStall: of.LogStall, expiring: of.Expiring,
-		refusedClients: of.RefusedClients,
-		stalledFor:     of.LogStalledFor,
-		logSync:        of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
+		guard:      of.Guard,
+		stalledFor: of.LogStalledFor,
+		logSync:    of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
 		settings: of.Settings, writeRate: of.WriteRate,
 		commits: lifetime.CommitStall{Backend: of.State.Backend, Limit: of.Config.RequestTimeout()},
 	}

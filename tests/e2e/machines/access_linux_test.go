@@ -26,7 +26,7 @@ type exposure int
 const (
 	closed  exposure = iota // it listens only on loopback
 	guarded                 // it checks their address
-	chosen                  // its operator has opened it, and it admits no new member
+	chosen                  // its operator has opened it: it admits no new member, and is guarded with users
 )
 
 // TestNobodyGetsIn runs a cluster in each of the usual ways, and calls all its methods and routes: from another
@@ -89,6 +89,11 @@ func TestNobodyGetsIn(t *testing.T) {
 				case guarded:
 					other.isRefusedAsPeer(peers, methods)
 					other.isRefusedAsEtcd(peers)
+				case chosen:
+					if hasUsers {
+						other.isRefusedAsPeer(peers, methods)
+						other.isRefusedAsEtcd(peers)
+					}
 				}
 				other.says("to admit it, run `upkeepctl member add new --learner --peer-urls http://10.0.0.66:2380`")
 			}
@@ -235,11 +240,11 @@ func (m *machine) needsPassword(address string, methods []string) {
 	}
 }
 
-const peerRefusal = "is neither in --join nor the address of a member"
+const peerRefusal = "nor the address of a member"
 
 func (m *machine) isRefusedAsPeer(address string, methods []string) {
 	m.network.t.Helper()
-	m.gets(address, methods, []string{".Joining/Ask", ".Peer/Members"}, func(s *status.Status) bool {
+	m.gets(address, methods, []string{".Joining/Ask", ".Peer/Members", ".Dialback/"}, func(s *status.Status) bool {
 		return s.Code() == codes.Unavailable && strings.Contains(s.Message(), peerRefusal)
 	})
 }

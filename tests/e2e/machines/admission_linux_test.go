@@ -127,29 +127,6 @@ func TestListedMachinesJoinAnUnlistedSurvivor(t *testing.T) {
 	}
 }
 
-// The connections of m3 come from another address than its name has, as behind a NAT.
-func TestTranslatedAddressNeedsTheToken(t *testing.T) {
-	n, m1, _, m3 := switchedOff(t)
-	n.start(join()...)
-	m3.Stop()
-	must(t, m3.space.IP("address add 10.0.0.33/24 dev eth0", "route replace 10.0.0.0/24 dev eth0 src 10.0.0.33"))
-	m3.start(join()...)
-	m1.says("10.0.0.33 "+peerRefusal, "start all of them with the same --join-token-file")
-	restart := func() {
-		for _, m := range n.machines {
-			m.Kill()
-		}
-	}
-	restart()
-	n.start(join(token)...)
-	n.write().Stop()
-
-	restart()
-	m3.wantsRebuild()
-	n.start(join(token)...)
-	m3.says("received another member's database")
-}
-
 func TestUpgradeWithAnUnlistedStandby(t *testing.T) {
 	longrun.Only(t)
 	n, m1, _, _ := switchedOff(t)

@@ -116,12 +116,26 @@ func (m *machine) dial(ctx context.Context, _, address string) (net.Conn, error)
 
 // send sends a request for the secret key, and returns the status and the body. Headers have the form "Name: value".
 func (m *machine) send(address string, r route, headers ...string) (code int, body string) {
-	t := m.network.t
-	t.Helper()
+	m.network.t.Helper()
 	content := "{}"
 	if strings.HasPrefix(r.path, "/v3/kv/range") || r.path == "/v3/inspect/key" {
 		content = fmt.Sprintf(`{"key":%q}`, encoded(secretKey))
 	}
+	return m.sendContent(address, r, content, headers...)
+}
+
+// login returns a token of root from the member on this machine.
+func (m *machine) login() string {
+	_, body := m.sendContent("127.0.0.1:2379", route{http.MethodPost, "/v3/auth/authenticate"},
+		`{"name":"root","password":"password"}`)
+	var response struct{ Token string }
+	must(m.network.t, json.Unmarshal([]byte(body), &response))
+	return response.Token
+}
+
+func (m *machine) sendContent(address string, r route, content string, headers ...string) (code int, body string) {
+	t := m.network.t
+	t.Helper()
 	url := "http://" + address + r.path
 	request, err := http.NewRequestWithContext(t.Context(), r.method, url, strings.NewReader(content))
 	must(t, err)
