@@ -120,17 +120,23 @@ func TestOutvotedMemberStaysWithdrawnAfterADisarm(t *testing.T) {
 	})
 }
 
+// outvoteWrongly gives two members the same corruption, and runs a check.
+func outvoteWrongly(t *testing.T, c *cluster.Cluster) (right *cluster.Member, wrong []*cluster.Member) {
+	right, wrong = c.Member(0), c.Members()[1:]
+	right.Kill() // with confirmed data, it would not be outvoted
+	right.Restart()
+	for _, m := range wrong {
+		diverge(m, "precious")
+	}
+	check(t, c)
+	return right, wrong
+}
+
 // The member that was right needs no rebuild: once the others have its data, a comparison ends its withdrawal for good.
 func TestComparisonClearsAnOutvotedMember(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := precious(t, cluster.Upkeep(func(u *config.Upkeep) { u.CheckInterval = 0 }))
-		right, wrong := c.Member(0), c.Members()[1:]
-		right.Kill() // with confirmed data, it would not be outvoted
-		right.Restart()
-		for _, m := range wrong {
-			diverge(m, "precious")
-		}
-		check(t, c)
+		right, wrong := outvoteWrongly(t, c)
 		c.Disarm()
 		for _, m := range wrong {
 			if _, err := m.Server().Rebuild(t.Context(), repair.Options{From: right.Server().ID()}); err != nil {
@@ -155,13 +161,7 @@ func TestComparisonClearsAnOutvotedMember(t *testing.T) {
 func TestWronglyOutvotedMemberRemainsASource(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := precious(t, cluster.Upkeep(func(u *config.Upkeep) { u.Settle = time.Minute }))
-		right, wrong := c.Member(0), c.Members()[1:]
-		right.Kill() // with confirmed data, it would not be outvoted
-		right.Restart()
-		for _, m := range wrong {
-			diverge(m, "precious")
-		}
-		check(t, c)
+		right, wrong := outvoteWrongly(t, c)
 		right.Stop()
 		right.Run()
 		time.Sleep(10 * time.Second)
