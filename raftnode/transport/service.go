@@ -42,6 +42,10 @@ func SenderURLs(ctx context.Context) []string {
 // nearly every message, to find the best size.
 const windowBytes = 8 << 20
 
+// MaxHeaderBytes limits the metadata of a call to a peer port. gRPC would keep 16 MiB for a caller that it has not
+// checked yet.
+const MaxHeaderBytes = 64 << 10
+
 // NewServer returns a gRPC server with the peer service. It is configured for peers: it accepts large messages and frequent keepalive
 // pings, and uses the codec that avoids a copy. It refuses calls that are meant for another member, also those of services that are added later.
 func (t *Transport) NewServer(options ...grpc.ServerOption) *grpc.Server {
@@ -50,6 +54,7 @@ func (t *Transport) NewServer(options ...grpc.ServerOption) *grpc.Server {
 		experimental.BufferPool(&t.buffers),
 		grpc.MaxRecvMsgSize(maxMessageBytes),
 		grpc.MaxSendMsgSize(maxMessageBytes),
+		grpc.MaxHeaderListSize(MaxHeaderBytes),
 		grpc.MaxConcurrentStreams(math.MaxUint32),
 		grpc.StaticConnWindowSize(windowBytes), grpc.StaticStreamWindowSize(windowBytes),
 		grpc.WaitForHandlers(true), // so that Stop waits for the calls that are inside the node

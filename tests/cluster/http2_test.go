@@ -144,3 +144,25 @@ func TestLimitsOfHTTPHeaders(t *testing.T) {
 		}
 	})
 }
+
+func TestPeerPortEndsLargeHeaders(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		port := strings.TrimPrefix(c.Member(0).PeerURL(), "http://")
+		conn, err := c.Network().Host("127.0.9.9").Dial(t.Context(), port)
+		must(t, err)
+		defer conn.Close()
+		framer := beginHTTP2(t, conn)
+		go func() {
+			err := framer.WriteHeaders(http2.HeadersFrameParam{StreamID: 1})
+			field := append([]byte{0, 1, 'a', 100}, strings.Repeat("a", 100)...)
+			for i := 0; i < 20 && err == nil; i++ {
+				err = framer.WriteContinuation(1, false, bytes.Repeat(field, 100))
+			}
+		}()
+		must(t, conn.SetReadDeadline(time.Now().Add(time.Second)))
+		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Error("the member still waits for more after 200 KiB of headers")
+		}
+	})
+}

@@ -58,8 +58,8 @@ func TestInvalidInput(t *testing.T) {
 		{"lower stream", func(w *wire) { w.call(3, "Wait", 1); w.headers(1, fieldsOf("Echo")) }, "goaway 3 PROTOCOL_ERROR"},
 		{"trailers of a refused stream", func(w *wire) {
 			w.headers(1, fieldsOf("Echo", encodingField, "lz4"))
-			trailers := w.encode([]string{"checksum", "1"})
-			w.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: trailers, EndHeaders: true, EndStream: true})
+			const last = http2.FlagHeadersEndHeaders | http2.FlagHeadersEndStream
+			w.WriteRawFrame(http2.FrameHeaders, last, 1, w.encode([]string{"checksum", "1"}))
 		}, "status 1 12" + refused},
 		{"large frame", func(w *wire) { w.WriteData(1, true, make([]byte, frameBytes+1)) }, "goaway 0 FRAME_SIZE_ERROR"},
 		{"damaged headers", func(w *wire) {

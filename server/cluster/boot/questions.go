@@ -49,6 +49,7 @@ func newWaitingServer(probe *transport.Transport, calledBy func(peerURLs []strin
 			calledBy(transport.SenderURLs(call.Context()))
 			return status.Error(codes.Unavailable, "this machine has not started as a member yet")
 		}),
+		grpc.MaxHeaderListSize(transport.MaxHeaderBytes),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	)
 	probe.RegisterDialback(server)
