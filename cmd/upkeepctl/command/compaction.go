@@ -27,6 +27,14 @@ func newCompaction(a *app) *cobra.Command {
 			opts = append(opts, clientv3.WithCompactPhysical())
 		}
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
+			if physical { // the deletion may take any time
+				if err := a.awaitConnection(cmd, client); err != nil {
+					return nil, err
+				}
+				long, cancel := a.givenTimeout(cmd)
+				defer cancel()
+				ctx = long
+			}
 			_, err := client.Compact(ctx, revision, opts...)
 			if err == nil {
 				fmt.Fprintf(a.out, "compacted revision %d\n", revision)

@@ -30,7 +30,9 @@ func newDefrag(a *app) *cobra.Command {
 time. With --cluster, in a cluster with members of both etcd and Upkeep, the
 leader is defragmented last, and each defragmentation starts only if all other
 members answer. With --data-dir, it defragments the database in a data directory
-that no server is using.`,
+that no server is using.
+
+It waits until each member is done, unless you give --command-timeout.`,
 	}
 	cmd.Flags().BoolVar(&cluster, "cluster", false, "use all endpoints from the cluster member list")
 	cmd.Flags().BoolVar(&follow, "progress", false, "show the phase and the progress of each member")
@@ -82,7 +84,7 @@ func (a *app) defragEndpoints(cmd *cobra.Command, cluster, follow bool) error {
 				return fmt.Errorf("stopped before defragmenting %s: %w", endpoint, err)
 			}
 		}
-		ctx, cancel := a.timeout(cmd)
+		ctx, cancel := a.givenTimeout(cmd)
 		var stop func()
 		if follow {
 			stop = a.followDefrag(ctx, cmd, endpoint)
@@ -90,7 +92,7 @@ func (a *app) defragEndpoints(cmd *cobra.Command, cluster, follow bool) error {
 			stop = a.startProgress("defragmenting "+endpoint, bytesUnit).end
 		}
 		start := time.Now()
-		_, err := client.Defragment(ctx, endpoint)
+		err := a.defragEndpoint(ctx, client, endpoint)
 		lasted := took(start)
 		stop()
 		cancel()
@@ -105,6 +107,20 @@ func (a *app) defragEndpoints(cmd *cobra.Command, cluster, follow bool) error {
 		return failed(exitError)
 	}
 	return nil
+}
+
+// defragEndpoint defragments one member. That may take any time, so the default of --command-timeout only limits the
+// wait for a first answer.
+func (a *app) defragEndpoint(ctx context.Context, client *clientv3.Client, endpoint string) error {
+	if _, limited := ctx.Deadline(); !limited {
+		short, cancel := context.WithTimeout(ctx, a.opts.commandTimeout)
+		defer cancel()
+		if _, err := client.Status(short, endpoint); err != nil && short.Err() != nil {
+			return err
+		}
+	}
+	_, err := client.Defragment(ctx, endpoint)
+	return err
 }
 
 // queryInterval is the pause before a member is queried again.

@@ -196,3 +196,25 @@ func TestRunBesideSlowCommits(t *testing.T) {
 		runAt(t, c, "maintenance run defrag --cluster --follow --timeout 5m")
 	})
 }
+
+// The status prints these commands without a timeout, so they must wait for work that takes long.
+func TestLongWorkOutlastsTheDefaultTimeout(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t)
+		c.Put("k", "old")
+		c.Put("k", "new")
+		c.Leader().Stall(stall.Compaction, 20*time.Second)
+		mustEndAfter(t, c, "compaction 3 --physical", 20*time.Second, "compacted revision 3")
+		c.Leader().Stall(stall.Commit, 20*time.Second)
+		c.Put("k", "v")
+		time.Sleep(time.Second) // until the commit has begun
+		mustEndAfter(t, c, "defrag", 19*time.Second, "Finished defragmenting")
+		c.Leader().Stall(stall.Commit, 20*time.Second)
+		c.Put("k", "v")
+		time.Sleep(time.Second)
+		mustEndAfter(t, c, "defrag --command-timeout 1s", time.Second, "Failed to defragment")
+		time.Sleep(time.Minute)
+		c.Follower().Kill()
+		mustEndAfter(t, c, "defrag --cluster", 5*time.Second, "Failed to defragment", "Finished defragmenting")
+	})
+}
