@@ -80,6 +80,9 @@ type Config struct {
 	// UnrecordedBytes returns the size of the entries after the newest snapshot record from which the member accepts no
 	// further ones; see unrecorded.go. It must not block. If it is nil, there is no limit.
 	UnrecordedBytes func() int64
+	// StateBlocked reports whether the state machine cannot get beyond the applied index: the next entry waits for a
+	// commit, or the state of the leader does not fit on the disk. It must not block. It may be nil.
+	StateBlocked func(applied uint64) bool
 	// CommitSoon asks the state machine to make its applied entries durable soon, because further ones wait for that.
 	// It must not block. It may be nil.
 	CommitSoon func()

@@ -37,7 +37,7 @@ const (
 // Members report their applied index in their responses to heartbeats (see noteHeartbeat). Members of etcd do not report it. They are never
 // chosen in the first case, and in the second one only if there is no other voter.
 //
-// The third case is a leader whose log hangs (see overtaken.go). It hands over at once, also to etcd.
+// The third case is a leader that is overtaken (see overtaken.go). It hands over at once, also to etcd.
 type succession struct {
 	cfg     *Config
 	raft    *raftState
@@ -178,7 +178,7 @@ func (s *succession) stepAside(now time.Time) {
 		}
 	})
 	if to != raft.None {
-		s.cfg.Logger.Warn("transferring leadership, because the WAL of this member waits for the disk",
+		s.cfg.Logger.Warn("transferring leadership, because this member waits for the disk",
 			zap.String("to", identity.Hex(to)))
 		s.raft.raw.TransferLeader(to)
 		s.steppedAside = now

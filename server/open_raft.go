@@ -88,6 +88,9 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		StateMachine: s.replica.Gated(s.gates), Transport: s.raftTransport(s.transport),
 		StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
 		UnrecordedBytes: s.space.Disk.UnrecordedBytes, CommitSoon: o.Backend.CommitSoon,
+		StateBlocked: func(applied uint64) bool {
+			return o.Backend.BatchesFull() || s.transport.RoomForState(applied) > 0
+		},
 		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(),
 		NewTicker: opts.NewTicker, PreVote: s.cfg.PreVote,
 		InitialElectionTickAdvance: s.cfg.InitialElectionTickAdvance,

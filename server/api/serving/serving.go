@@ -18,8 +18,9 @@
 // member. A call that requires a leader can fail while a stalled leader hands over. If all disks stall, one shortly
 // after the other, such calls and lease renewals can fail until the disks continue.
 //
-// A data directory that was deleted or replaced counts as a log that hangs. The waits are for clients that have no
-// other member to go to: a start or a stall often ends in time.
+// A data directory that was deleted or replaced counts as a log that hangs. So does a database that keeps the member
+// from applying entries, because it hangs or has no room. The waits are for clients that have no other member to go to:
+// a start or a stall often ends in time.
 //
 // The Gate keeps no state. Packages lifetime, healing, joining and raftnode observe the conditions, and package rpc
 // knows what each call needs.
