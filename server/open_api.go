@@ -220,6 +220,9 @@ func (s *Server) httpConfig(health endpoints.Health) httpapi.Config {
 	for _, u := range s.cfg.AdvertiseClientURLs {
 		c.Names = append(c.Names, u.Hostname())
 	}
+	if s.cfg.OwnClientsOnly {
+		c.CheckClient = s.guard.CheckClient
+	}
 	if s.like != nil {
 		c.State = s.like.Health(c.State)
 	}

@@ -7,11 +7,25 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+
+	"google.golang.org/grpc/status"
 )
 
+// handleDebug serves /debug/. Its pages show the command line and parts of the memory, so they are only for the clients
+// that the member serves.
 func (c Config) handleDebug(mux *http.ServeMux) {
-	mux.HandleFunc("/debug/vars", c.vars)
-	c.handleProfiles(mux)
+	pages := http.NewServeMux()
+	pages.HandleFunc("/debug/vars", c.vars)
+	c.handleProfiles(pages)
+	mux.HandleFunc("/debug/", func(w http.ResponseWriter, r *http.Request) {
+		if c.CheckClient != nil {
+			if err := c.CheckClient(r.Context(), r.RemoteAddr); err != nil {
+				http.Error(w, status.Convert(err).Message(), http.StatusForbidden)
+				return
+			}
+		}
+		pages.ServeHTTP(w, r)
+	})
 }
 
 // vars writes the variables of the process (cmdline, memstats) and those of this member as one JSON object, sorted by name.

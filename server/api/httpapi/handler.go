@@ -47,6 +47,8 @@ type Config struct {
 	// Requests enables /debug/requests and /debug/events for clients on this machine. They show the traces that golang.org/x/net/trace has
 	// recorded in this process.
 	Requests bool
+	// CheckClient, if not nil, returns an error unless a client at an address may read /debug/.
+	CheckClient func(ctx context.Context, address string) error
 	// Origins lists the sites whose pages may call the API, in the form that browsers use (http://host:port).
 	// "*" means all sites, and nil those on the machine of the browser.
 	Origins []string

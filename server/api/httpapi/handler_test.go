@@ -108,6 +108,33 @@ func TestCrossOrigin(t *testing.T) {
 	}
 }
 
+func TestRefusedClientReadsNoDebugPage(t *testing.T) {
+	const stranger = "203.0.113.66:1"
+	handler := ClientHandler(Config{
+		State: &fakeState{}, Pprof: true, Requests: true,
+		CheckClient: func(_ context.Context, address string) error {
+			if address == stranger {
+				return errors.New("a stranger")
+			}
+			return nil
+		},
+	})
+	for path, forStranger := range map[string]int{
+		"/debug/vars": http.StatusForbidden, "/debug/pprof/": http.StatusForbidden,
+		"/debug/pprof/cmdline": http.StatusForbidden, "/debug/requests": http.StatusForbidden,
+		"/health": http.StatusOK, "/version": http.StatusOK,
+	} {
+		for from, want := range map[string]int{stranger: forStranger, "127.0.0.1:1": http.StatusOK} {
+			recorder, request := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
+			request.RemoteAddr = from
+			handler.ServeHTTP(recorder, request)
+			if recorder.Code != want {
+				t.Errorf("%s from %s: %d, want %d", path, from, recorder.Code, want)
+			}
+		}
+	}
+}
+
 func TestVars(t *testing.T) {
 	handler := ClientHandler(Config{State: &fakeState{}, Vars: func() map[string]any {
 		return map[string]any{"raft.status": map[string]any{"id": "8e9e05c52164694d", "term": 2}, "file_descriptor_limit": 20000}

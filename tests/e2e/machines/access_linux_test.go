@@ -203,7 +203,7 @@ func (m *machine) isRefusedAsClient(address string, methods []string) {
 		return s.Code() == codes.FailedPrecondition && strings.Contains(s.Message(), clientRefusal)
 	})
 	forged := "Grpc-Metadata-Grpcgateway-Client: 127.0.0.1:1"
-	for _, r := range routes(t) {
+	for _, r := range append(routes(t), route{http.MethodGet, "/debug/vars"}) {
 		if code, body := m.send(address, r, forged); !strings.Contains(body, clientRefusal) {
 			t.Errorf("%v: %d %s", r, code, body)
 		}
