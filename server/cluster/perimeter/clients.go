@@ -38,11 +38,15 @@ func (g *Guard) guardsClients() bool { return g.Settings.OwnClientsOnly && !g.Ha
 // isOwnMachine also counts the addresses from which members call, because the clients on their machines share them.
 func (g *Guard) isOwnMachine(ip netip.Addr) bool { return g.own.has(ip) || g.dialback.hasConfirmed(ip) }
 
-// remedies says how to admit other clients. A member with a config file would ignore the flag.
+// remedies says how to admit other clients.
 func (g *Guard) remedies() string {
-	setting := fmt.Sprintf("--listen-client-urls %s", &g.Settings.ListenClientURLs[0])
-	if g.Settings.File != "" {
-		setting = fmt.Sprintf("`listen-client-urls: %s` in the config file", &g.Settings.ListenClientURLs[0])
+	listening := &g.Settings.ListenClientURLs[0]
+	setting := fmt.Sprintf("--listen-client-urls %s", listening)
+	switch {
+	case g.Settings.File != "": // the member would ignore the flag
+		setting = fmt.Sprintf("`listen-client-urls: %s` in the config file", listening)
+	case g.Settings.InContainer: // a flag would replace the arguments of the image, including --data-dir
+		setting = fmt.Sprintf("the variable ETCD_LISTEN_CLIENT_URLS=%s", listening)
 	}
 	return "enable authentication on a member, or admit everybody with " + setting
 }

@@ -7,6 +7,8 @@
 //	clients   authentication is enabled, certificates are required, or --listen-client-urls is set
 //	peers     every peer URL requires a certificate
 //
+// A member with --in-container has the same rule for clients.
+//
 // Without --join, the operator has chosen the addresses. But the peer port asks for no password, so it is guarded in
 // the same way while authentication is enabled, and all members have published that they confirm their calls.
 //

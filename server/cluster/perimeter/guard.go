@@ -54,7 +54,7 @@ type Guard struct {
 func New(c Config) *Guard {
 	g := &Guard{Config: c}
 	g.machines = machines{&g.Config}
-	g.own = newAddresses(func() []string { return append(g.hosts(), interfaceAddresses()...) }, c.Lookup)
+	g.own = newAddresses(func() []string { return append(g.hosts(), g.localHosts()...) }, c.Lookup)
 	g.dialback = newDialback(g.machines, c.Transport, g.own)
 	g.mu.proved = map[uint64]netip.Addr{}
 	g.mu.refused = map[uint64]refusedMember{}
@@ -93,6 +93,15 @@ func (g *Guard) hosts() []string {
 		}
 	}
 	return sortedSet(ips, hostsOf(g.machines.namedURLs()...), hostsOf(g.machines.memberURLs()...))
+}
+
+// localHosts returns the addresses of this machine. Those of a container do not count, because an engine without root
+// may forward the connections to a published port from such an address.
+func (g *Guard) localHosts() []string {
+	if g.Settings.InContainer {
+		return nil
+	}
+	return interfaceAddresses()
 }
 
 // remote returns the IP address in an address, and whether it may belong to another machine.

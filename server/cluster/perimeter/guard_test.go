@@ -156,6 +156,24 @@ func TestRemedyWorksWithAConfigFile(t *testing.T) {
 	}
 }
 
+func TestContainer(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		flags := []string{"--in-container", "--advertise-client-urls=http://localhost:2379"}
+		s := startWith(t, flags...)
+		for _, address := range interfaceAddresses() {
+			_, isRemote := remote(address)
+			if err := s.CheckClient(t.Context(), address); (err != nil) != isRemote {
+				t.Errorf("a client at %s gets %v", address, err)
+			}
+		}
+		_, variable, _ := strings.Cut(fmt.Sprint(s.CheckClient(t.Context(), stranger)), "the variable ")
+		chosen, err := config.Parse(flags, []string{variable})
+		if err != nil || chosen.OwnClientsOnly || chosen.ListenClientURLs[0].Host != "0.0.0.0:2379" {
+			t.Errorf("the remedy %q does not admit everybody: %v", variable, err)
+		}
+	})
+}
+
 func TestMachineMoves(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := start(t)

@@ -161,7 +161,7 @@ func refusedClients(members []*schedulepb.Figures) string {
 	}
 	return fmt.Sprintf("clients on %s are refused, because a cluster without users serves only its own machines: if "+
 		"they are yours, enable authentication, or admit everybody with --listen-client-urls, which belongs in "+
-		"the config file if there is one",
+		"the config file if there is one, and is the variable ETCD_LISTEN_CLIENT_URLS in a container",
 		english.WordSeries(hosts, "and"))
 }
 

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -42,6 +43,7 @@ func TestNobodyGetsIn(t *testing.T) {
 		"local":   {flags: given("local", "--members=1")},
 		"join":    {flags: given("--join=m1"), clients: guarded, peer: guarded},
 		"package": {flags: packageFlags},
+		"image":   {flags: imageFlags, clients: guarded},
 		"chart":   {flags: chartFlags, clients: guarded, peer: guarded},
 		"policy": {
 			flags: given("--name=m1", "--listen-peer-urls=http://0.0.0.0:2380", "--initial-cluster=m1=http://m1:2380",
@@ -119,6 +121,12 @@ func packageFlags(m *machine) []string {
 	return []string{"--config-file=/etc/upkeep.yaml"}
 }
 
+func imageFlags(m *machine) (flags []string) {
+	_, command, _ := strings.Cut(m.shipped("image/Containerfile"), "\nCMD ")
+	must(m.network.t, json.Unmarshal([]byte(strings.Replace(command, "=/data", "="+m.disk, 1)), &flags))
+	return flags
+}
+
 // chartFlags returns the arguments of the chart's pods, and sets their variables. Without Kubernetes, the Service
 // lists the machines instead of the StatefulSet.
 func chartFlags(m *machine) (flags []string) {
@@ -194,7 +202,7 @@ func (m *machine) gets(address string, methods, open []string, isRefusal func(*s
 	}
 }
 
-const clientRefusal = "enable authentication on a member, or admit everybody with --listen-client-urls"
+const clientRefusal = "enable authentication on a member, or admit everybody with "
 
 func (m *machine) isRefusedAsClient(address string, methods []string) {
 	t := m.network.t

@@ -35,7 +35,8 @@ func TestRefusedClientIsServedWithUsers(t *testing.T) {
 	other := n.machine("other", subnet+"66")
 	isRefused := func() {
 		t.Helper()
-		if out, _ := other.try("--endpoints=m2:2379", "get", secretKey); !strings.Contains(out, clientRefusal) {
+		out, _ := other.try("--endpoints=m2:2379", "get", secretKey)
+		if !strings.Contains(out, clientRefusal+"--listen-client-urls") {
 			t.Fatalf("a client on another machine gets %s", out)
 		}
 	}
