@@ -142,7 +142,7 @@ func (c *checker) count() {
 			c.leases[op.Lease] = append(c.leases[op.Lease], op)
 		}
 	}
-	r.Watches, r.Revisions = len(c.history.Watches), max(0, c.history.Final-firstRevision+1)
+	r.Watches = len(c.history.Watches)
 	for _, w := range c.history.Watches {
 		for _, b := range w.Batches {
 			r.Events += len(b.Events)

@@ -26,9 +26,11 @@ type version struct {
 // log holds the changes of each revision, as the watchers received them.
 type log struct {
 	first, last int64 // inclusive
-	revisions   []transaction
-	versions    map[string][]version // ascending
-	holes       []hole               // one for each restore
+	// transactions has the revisions that watchers have received. A restore skips billions of others.
+	transactions map[int64]*transaction
+	revisions    []int64              // those that have events, and those of the restores; ascending
+	versions     map[string][]version // ascending
+	holes        []hole               // one for each restore
 }
 
 // at returns a revision of the log, or nil if the log does not contain it.
@@ -36,7 +38,18 @@ func (l *log) at(rev int64) *transaction {
 	if rev < l.first || rev > l.last {
 		return nil
 	}
-	return &l.revisions[rev-l.first]
+	if l.transactions[rev] == nil {
+		l.transactions[rev] = &transaction{}
+	}
+	return l.transactions[rev]
+}
+
+// next returns the lowest revision above rev that has events or is that of a restore, or l.last+1.
+func (l *log) next(rev int64) int64 {
+	if i, _ := slices.BinarySearch(l.revisions, rev+1); i < len(l.revisions) {
+		return l.revisions[i]
+	}
+	return l.last + 1
 }
 
 // state returns a key-value pair as of a revision, and whether it existed.
@@ -68,25 +81,45 @@ const firstRevision = 2
 func (c *checker) buildLog() {
 	l := &log{first: firstRevision, last: c.history.Final, versions: map[string][]version{}}
 	c.log = l
-	l.revisions = make([]transaction, max(0, l.last-l.first+1))
+	l.transactions = map[int64]*transaction{}
 	for _, w := range c.history.Watches {
 		for _, b := range w.Batches {
 			c.mergeBatch(w, b)
 		}
 	}
+	for rev, tx := range l.transactions {
+		if len(tx.events) > 0 {
+			l.revisions = append(l.revisions, rev)
+		}
+	}
+	for _, r := range c.history.Restores {
+		if r.Rev <= l.last {
+			l.revisions = append(l.revisions, r.Rev)
+		}
+	}
+	slices.Sort(l.revisions)
+	l.revisions = slices.Compact(l.revisions)
+	c.report.Revisions = int64(len(l.revisions))
 	c.findHoles()
-	for i := range l.revisions {
-		rev := l.first + int64(i)
+	c.checkGapAfter(l.first - 1)
+	for _, rev := range l.revisions {
+		c.checkGapAfter(rev)
 		if c.replayRestore(rev) {
 			continue
 		}
-		if len(l.revisions[i].events) == 0 {
-			c.violate("missing revision", "no watcher of all keys received an event of revision %d; the last revision is %d", rev, l.last)
-			continue
-		}
-		for _, ev := range l.revisions[i].events {
+		for _, ev := range l.at(rev).events {
 			c.replay(rev, ev)
 		}
+	}
+}
+
+// checkGapAfter checks that only a restore skips revisions after rev.
+func (c *checker) checkGapAfter(rev int64) {
+	l := c.log
+	from, to := rev+1, l.next(rev)-1
+	if from <= to && !slices.ContainsFunc(l.holes, func(h hole) bool { return h.first <= from && to < h.Rev }) {
+		c.violate("missing revision",
+			"no watcher of all keys received an event of the revisions %d to %d; the last one is %d", from, to, l.last)
 	}
 }
 

@@ -172,10 +172,8 @@ func (c *checker) keyOperations() []porcupine.Operation {
 	for _, op := range c.history.Ops {
 		nobody = max(nobody, op.Client+1)
 	}
-	for i := range c.log.revisions {
-		tx := &c.log.revisions[i]
-		rev := c.log.first + int64(i)
-		switch {
+	for _, rev := range c.log.revisions {
+		switch tx := c.log.at(rev); {
 		case tx.op != nil && tx.op.Outcome == Unknown:
 			// The write has no answer, but must have taken effect before a watcher first saw it.
 			c.addWrites(tx.op, rev, tx.seen, add)

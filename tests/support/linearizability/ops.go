@@ -24,8 +24,8 @@ func (c *checker) checkAnswers() {
 			c.checkError(op)
 		}
 	}
-	for i := range c.log.revisions {
-		c.explain(c.log.first + int64(i))
+	for _, rev := range c.log.revisions {
+		c.explain(rev)
 	}
 	for _, op := range c.history.Ops {
 		if tx := c.log.at(op.Rev); op.Outcome == Done && tx != nil && tx.op != nil && tx.op.Call > op.Return {

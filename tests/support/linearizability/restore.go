@@ -51,9 +51,9 @@ type hole struct {
 func (c *checker) findHoles() {
 	l, least := c.log, c.log.first
 	for _, r := range c.history.Restores {
-		h := hole{r, r.Rev - 1}
-		for h.first > least && l.at(h.first-1) != nil && len(l.at(h.first-1).events) == 0 {
-			h.first--
+		h := hole{r, min(least, r.Rev-1)}
+		if i, _ := slices.BinarySearch(l.revisions, r.Rev-1); i > 0 {
+			h.first = max(h.first, l.revisions[i-1]+1)
 		}
 		l.holes, least = append(l.holes, h), r.Rev+1
 		c.compactions = append(c.compactions, &Op{Kind: Compact, AtRev: r.Rev, Call: r.Call})

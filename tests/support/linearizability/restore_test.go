@@ -53,6 +53,22 @@ func TestHistoriesWithRestore(t *testing.T) {
 	}
 }
 
+func TestRestoreMaySkipAnyNumberOfRevisions(t *testing.T) {
+	const rev = 3_000_000_000_000
+	h := restored()
+	h.Final, h.Restores[0].Rev, h.Ops[0].Rev, h.Ops[2].Rev = rev+1, rev, rev, rev+1
+	h.Watches[1].Batches[4] = lin.Batch{Seq: 53, Rev: rev, Compacted: rev}
+	last := h.Watches[3]
+	last.Start, last.Created, last.Batches[0].Rev, last.Batches[0].Events[0].KV.Mod = rev, rev, rev+1, rev+1
+	for _, v := range lin.Check(h).Violations {
+		t.Error(v)
+	}
+	h.Final++
+	if found := lin.Check(h).Violations; len(found) == 0 || found[0].Rule != "missing revision" {
+		t.Errorf("want a missing revision after the restore, got %v", found)
+	}
+}
+
 func TestRestoredKeyMayLoseItsLease(t *testing.T) {
 	h := restored()
 	h.Ops[0].KVs[2].Lease = 0

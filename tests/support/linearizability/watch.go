@@ -27,7 +27,7 @@ func (w *watchCursor) next() (Event, int64, bool) {
 				return ev, w.rev, true
 			}
 		}
-		w.rev, w.sub = w.rev+1, 0
+		w.rev, w.sub = w.log.next(w.rev), 0
 	}
 }
 
