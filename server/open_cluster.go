@@ -24,6 +24,7 @@ func (s *Server) newSelfCheck(o *boot.Opened, opts Options) *selfcheck.Checker {
 		Joins: s.cfg.Joins(), StaysOut: lifetime.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage,
 		HasData: s.replica.Store.Revision() > 1, ElectionTimeout: s.cfg.ElectionTimeout,
 		ChangeRecord: s.lineage.Change, KnownSuccessors: s.lineage.Successors, LookupDelay: s.boot.LookupDelay,
+		HasFoundingEntries: o.Recovered.Snapshot.GetIndex() == 0 && o.End().Index > 0,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known

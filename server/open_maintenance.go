@@ -20,15 +20,37 @@ import (
 
 // checkOldCopy compares a lone member with its backups. It must be called before the node starts.
 func (s *Server) checkOldCopy(ctx context.Context, o *boot.Opened, a lifetime.Attempt) error {
-	to := maintenance.InForce(s.replica.Schedule.Now(), s.cfg.Upkeep.Policy()).GetBackup().GetDestination()
-	repository, err := backups.Repository(to, s.cfg.OpenBackups)
-	if to == "" || err != nil || !s.isAlone() { // the next backup reports the error
+	repository, holdings := s.ownBackups()
+	if repository == nil || !s.isAlone() {
 		return nil
 	}
-	return lifetime.CheckOldCopy(ctx, o, a, repository, backup.Holdings{
-		Revision: s.replica.Store.Revision(), LogEnd: o.End().Index,
-		Branch: backups.BranchOf(s.replica.Schedule, s.clusterID), Lineage: s.selfCheck.Lineage(),
-	}, s.logger)
+	holdings.LogEnd = o.End().Index
+	return lifetime.CheckOldCopy(ctx, o, a, repository, holdings, s.logger)
+}
+
+// checkOldCluster compares a member that has others with its backups. It must be called before it serves clients.
+func (s *Server) checkOldCluster(ctx context.Context) error {
+	repository, holdings := s.ownBackups()
+	if repository == nil || s.isAlone() || s.replica.Cluster.PlainLog() { // etcd would serve anyway
+		return nil
+	}
+	return lifetime.OldCluster{
+		Repository: repository, Node: s.node, Store: s.replica.Store, Others: s.joining, Logger: s.logger,
+	}.Check(ctx, holdings)
+}
+
+// ownBackups returns the repository that may prove that this member had more than it holds, or nil.
+func (s *Server) ownBackups() (*backup.Repository, backup.Holdings) {
+	holdings := backup.Holdings{
+		Revision: s.replica.Store.Revision(),
+		Branch:   backups.BranchOf(s.replica.Schedule, s.clusterID), Lineage: s.selfCheck.Lineage(),
+	}
+	to := maintenance.InForce(s.replica.Schedule.Now(), s.cfg.Upkeep.Policy()).GetBackup().GetDestination()
+	repository, err := backups.Repository(to, s.cfg.OpenBackups)
+	if to == "" || err != nil || holdings.Branch == "" || s.cfg.MayStartEmpty { // the next backup reports the error
+		return nil, holdings
+	}
+	return repository, holdings
 }
 
 // openHealer opens the healer, unless the member behaves like etcd.
@@ -59,7 +81,7 @@ func (s *Server) maintained() executor.Member {
 		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
 		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images, Healer: s.healer,
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication,
-		Limit: s.space.Limit, Space: s.space.Disk,
+		Limit: s.space.Limit, Space: s.space.Disk, Safety: s.safety,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
 		Outdated:      s.selfCheck.Outdated,
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),

@@ -22,6 +22,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
 // This file connects the database, the store and the packages in server/state.
@@ -34,6 +35,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		s.like = likeetcd.New(&s.replica)
 	}
 	s.metrics.Identify(metrics.Identity{MemberID: s.id, Version: APIVersion, Gates: s.cfg.gates()})
+	s.safety = safety.Open(s.dir.Safety(), o.Backend, s.space.Disk, s.logger)
 	err := s.replica.Load(replica.Config{
 		MemberID: s.id, ClusterID: s.clusterID, MaxLearners: s.cfg.MaxLearners,
 		Store: s.like.Store(s.store()), Leases: s.cfg.leases(s.observers), Auth: auth.Config{
@@ -48,6 +50,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		Apply: apply.Config{
 			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged,
 			AppliedElsewhere: s.appliedElsewhere, Irreparable: s.irreparable, LogEndAtStart: o.End().Index,
+			Safety: s.safety,
 		},
 		Metrics: s.metrics, Logger: s.logger, WarnApply: s.cfg.WarningApplyDuration,
 	})

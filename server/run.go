@@ -7,6 +7,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/api/services"
 	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
+	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/server/state/usersfile"
 )
 
@@ -43,7 +44,7 @@ func (s *Server) startLoops() {
 			lifetime.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}
-	s.life.Run(s.observers.Day.Run, s.garbage.ReleaseOldEntries)
+	s.life.Run(s.observers.Day.Run, s.garbage.ReleaseOldEntries, s.safety.Run)
 	s.life.Run(s.executor.Loops()...)
 	s.executor.Plan()
 }
@@ -51,6 +52,10 @@ func (s *Server) startLoops() {
 // join publishes this member's name and URLs through the log, which requires a quorum. Then it starts to serve clients.
 func (s *Server) join(ctx context.Context) {
 	restarted := s.hasPublished()
+	// With --plain-log, a published member could no longer raise the revision.
+	if !restarted && !s.passes(ctx, restore.RaiseProvisional(ctx, &s.replica, s.log, s.cfg.RecoveryBump())) {
+		return
+	}
 	if !s.publication.Publish(ctx) {
 		return
 	}
@@ -58,12 +63,15 @@ func (s *Server) join(ctx context.Context) {
 		s.replica.Alarms.ResetWritten()
 		s.life.Background.Go(func() { s.space.WatchQuota(ctx) })
 	}
-	if !s.selfCheck.AwaitClearance(ctx) {
+	if !s.selfCheck.AwaitClearance(ctx) || !s.selfCheck.CheckFounder(ctx) {
 		return
 	}
 	if s.like == nil {
 		s.joining.FindSeparate(ctx)
 		s.life.Background.Go(func() { s.joining.WatchSeparate(ctx) })
+	}
+	if restarted && !s.passes(ctx, s.checkOldCluster(ctx)) {
+		return
 	}
 	s.space.WarnAtStart()
 	readmitted := s.notes.Readmitted()
@@ -79,6 +87,14 @@ func (s *Server) join(ctx context.Context) {
 	if readmitted && s.members.RegainVote(ctx, s.executor.MayStayLearner, s.logger) {
 		s.notes.DropReadmitted()
 	}
+}
+
+// passes reports whether a step of join has succeeded. If it has failed, the member stops with its error.
+func (s *Server) passes(ctx context.Context, err error) bool {
+	if err != nil && ctx.Err() == nil {
+		s.life.Fail(err)
+	}
+	return err == nil
 }
 
 // hasPublished reports whether the member list has this member's client URLs. Before join has published them, this

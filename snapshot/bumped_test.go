@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
 // TestRevisionWithoutEntry uses a store whose current revision has no entry, as after an online restore.
@@ -27,7 +28,7 @@ func TestRevisionWithoutEntry(t *testing.T) {
 
 func TestBumpByTheClock(t *testing.T) {
 	at := time.Date(2030, time.May, 1, 0, 0, 0, 0, time.UTC)
-	byClock := RevisionAt(at)
+	byClock := revision.OfClock(at)
 	for name, test := range map[string]struct {
 		last, bump, want int64
 		at               time.Time
@@ -40,6 +41,7 @@ func TestBumpByTheClock(t *testing.T) {
 		"clock is not set":     {last: 7, bump: DefaultBump, at: time.Unix(0, 0), want: 7 + DefaultBump},
 		"larger bump":          {last: byClock - 5, bump: 2 * DefaultBump, at: at, want: byClock - 5 + 2*DefaultBump},
 		"several members":      {last: 7, bump: DefaultBump, at: at, several: true, want: 7 + DefaultBump},
+		"several, recovered":   {last: byClock - 9e6, bump: DefaultBump, at: at, several: true, want: byClock - 8e6},
 		"no bump":              {last: 7, at: at, want: 7},
 	} {
 		f := newFixture(t)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"os"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
@@ -51,6 +52,28 @@ func Verify(ctx context.Context, path string) error {
 		return err
 	}
 	return t.check()
+}
+
+// AppendTrailer turns a database file that nobody writes any more into a snapshot. It can be repeated after a crash.
+func AppendTrailer(ctx context.Context, path string) (err error) {
+	f, err := vfs.OS{}.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	size := info.Size() - info.Size()%sectorBytes // without the trailer of an earlier attempt
+	hash := sha256.New()
+	if _, err := io.Copy(hash, pace.Reader(ctx, io.NewSectionReader(f, 0, size))); err != nil {
+		return err
+	}
+	if _, err := f.WriteAt(hash.Sum(nil), size); err != nil {
+		return err
+	}
+	return f.Sync()
 }
 
 // checkFormat returns an error unless the start and the size of a file are those of a snapshot.

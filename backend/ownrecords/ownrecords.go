@@ -23,7 +23,7 @@ func IsCorrupt(key, value []byte) bool {
 		return !isNumber(key[len(schema.UpkeepTimeline):]) || !isNumber(value)
 	case name == schema.UpkeepRestoreBarrier:
 		return !isNumber(value)
-	case name == schema.UpkeepRestoredFrom:
+	case name == schema.UpkeepRestoredFrom, name == schema.UpkeepProvisional:
 		return !json.Valid(value)
 	case name == schema.UpkeepPlainLog:
 		var request struct { // membership.PlainLogWish, which is in a higher layer

@@ -33,7 +33,8 @@
 //	               - log/plain                      {"time":…,"plain":true}: whether a client has requested a plain log
 //	               - maintenance/event/ + uint64    schedulepb.Event; the number is its sequence number
 //	               - maintenance/state              schedulepb.State, including the limits of prefixes and users
-//	               - restore/barrier                uint64: index of the log entry of the last online restore
+//	               - restore/barrier                uint64: index of the log entry of the last online restore or forcing
+//	               - restore/provisional            JSON: snapshot.Provisional
 //	               - timeline/ + uint64             uint64: the current revision at that time; the number is in Unix nanoseconds
 //
 // A uint64 is encoded as 8 bytes, big endian, so that the order of the bytes is the order of the numbers. A plain log contains

@@ -29,6 +29,7 @@ const (
 	UpkeepIndexCheckpoints = "index/checkpoints"
 	UpkeepMaintenanceState = "maintenance/state"
 	UpkeepPlainLog         = "log/plain"
+	UpkeepProvisional      = "restore/provisional"
 	UpkeepRestoreBarrier   = "restore/barrier"
 	UpkeepRestoredFrom     = "restore/from" // only from an offline restore to the first start
 	UpkeepRestoreID        = "restore/id"   // only in the prepared file of an online restore

@@ -34,14 +34,17 @@ var ErrMayLoseWrites = errors.New("the latest writes could be lost")
 // founders keep the ID of the cluster, so that they can continue its backups.
 //
 // Among half of the voters, the newest log has all acknowledged writes. With force, Salvage also accepts fewer voters,
-// and takes an older log if the newest one is unusable.
+// and takes an older log if the newest one is unusable. In these cases, it raises the revision and compacts the
+// history.
 func Salvage(ctx context.Context, members, founders []fleet.Place, work string, force bool) (source string, err error) {
 	candidates, damage := newestFirst(members)
 	if len(candidates) == 0 {
 		return "", damage
 	}
-	if !force && len(candidates) < len(members) {
-		if err := checkVoters(candidates); err != nil {
+	mayLoseWrites := false
+	if len(candidates) < len(members) {
+		err := checkVoters(candidates)
+		if mayLoseWrites = err != nil; mayLoseWrites && !force {
 			return "", errors.Join(damage, err)
 		}
 	}
@@ -51,6 +54,9 @@ func Salvage(ctx context.Context, members, founders []fleet.Place, work string, 
 			if err = detach(path, true); err == nil {
 				o := snapshot.RestoreOptions{SnapshotPath: path, ClusterID: from.log.Metadata.GetClusterID()}
 				o.SkipHashCheck = true
+				if mayLoseWrites { // clients may have seen later revisions
+					o.BumpRevision, o.MarkCompacted, o.BumpAt = snapshot.DefaultBump, true, time.Now()
+				}
 				_, err = fleet.Restore(ctx, o, founders)
 			}
 			return fleet.NameOf(from.Number), err
@@ -61,6 +67,7 @@ func Salvage(ctx context.Context, members, founders []fleet.Place, work string, 
 		if damage = errors.Join(damage, fmt.Errorf("copying %s: %w", from.DataDir, err)); !force {
 			return "", fmt.Errorf("%w; with the data of another member, %w", damage, ErrMayLoseWrites)
 		}
+		mayLoseWrites = true
 	}
 	return "", damage
 }
@@ -153,6 +160,7 @@ func applyLog(ctx context.Context, p fleet.Place, work string) (path string, err
 	}
 	cfg := m.Config([]config.Member{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}, config.ClusterNew)
 	cfg.ForceNewCluster, cfg.MaxLearners = true, math.MaxInt8
+	cfg.BumpRevision = 0 // the copy only applies the log
 	s, err := machine.Start(ctx, m, cfg, server.Options{Logger: zap.NewNop()})
 	if err != nil {
 		return "", err

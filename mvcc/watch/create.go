@@ -1,5 +1,11 @@
 package watch
 
+import (
+	"time"
+
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
+)
+
 // CreateOptions describes a watcher.
 type CreateOptions struct {
 	// ID is the requested watch ID. If it is 0, the stream chooses the lowest unused ID above those that it chose before.
@@ -26,7 +32,7 @@ type CreateOptions struct {
 }
 
 // Create starts a watcher. It returns the watch ID, and the revision in the created response of the watcher. If
-// StartRev is compacted, a canceled response follows the created one.
+// StartRev is compacted, or from the other side of a split brain, a canceled response follows the created one.
 //
 // If Create fails, there is no watcher and no response. The error is ErrCompacted for a negative StartRev,
 // ErrEmptyRange, ErrDuplicateID, ErrNoMemory or ErrClosed.
@@ -101,7 +107,21 @@ func (h *Hub) admitLocked(w *watcher, arrived int64) (rev int64) {
 	} else {
 		h.becomeCatchingUpLocked(w, next)
 	}
+	if h.IsOfOtherHistory(w.startRev) {
+		// It would wait forever. After a compaction, clients read their keys again.
+		h.becomeCancelledLocked(w)
+		w.stream.pushControl(entry{kind: kindCanceled, w: w, compactRev: current})
+	}
 	return rev
+}
+
+// IsOfOtherHistory reports whether a watcher with the given start revision is cancelled at once, because its client
+// comes from the other side of a split brain. A store that lags looks the same, so it should catch up first.
+func (h *Hub) IsOfOtherHistory(startRev int64) bool {
+	if startRev == 0 || h.cfg.AwaitAnyRevision {
+		return false
+	}
+	return revision.IsOfOtherHistory(startRev, h.store.Revision(), time.Now())
 }
 
 // Cancel cancels a watcher. After that, Next returns no more events for it, only a canceled response. Cancel returns

@@ -69,6 +69,9 @@ type Config struct {
 	// CatchUpRevisions (default 1000) and CatchUpBytes (default 256 KiB) bound one read of the history. A watcher that
 	// catches up gets the events of one read in one response, so they bound the response, too.
 	CatchUpRevisions, CatchUpBytes int
+	// AwaitAnyRevision keeps watchers whose start revision must be from another history; see
+	// revision.IsOfOtherHistory.
+	AwaitAnyRevision bool
 	// Gates lets Upkeep's own tests stall the dispatcher. It may be nil.
 	Gates *stall.Gates
 }

@@ -129,7 +129,8 @@ type InternalRaftRequest struct {
 	RetentionSample *RetentionSampleRequest `protobuf:"bytes,20001,opt,name=retention_sample,json=retentionSample,proto3" json:"retention_sample,omitempty"`
 	// Changes the maintenance schedule.
 	Maintenance *schedulepb.Command `protobuf:"bytes,20002,opt,name=maintenance,proto3" json:"maintenance,omitempty"`
-	// Replaces all keys and leases with those of a staged database. This command is never part of a batch.
+	// Raises the revision and compacts the history, with the keys and leases of a staged database or with the present
+	// ones. This command is never part of a batch.
 	OnlineRestore *OnlineRestoreRequest `protobuf:"bytes,20003,opt,name=online_restore,json=onlineRestore,proto3" json:"online_restore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -421,13 +422,19 @@ type OnlineRestoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The SHA-256 hash of the staged file, which every member has received, in hexadecimal.
 	Sha256 string `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	// The highest revision that was ever used in the history from which the snapshot was taken.
+	// The highest revision that clients may have seen, in this cluster or in another history of it.
 	NewestRevision int64 `protobuf:"varint,2,opt,name=newest_revision,json=newestRevision,proto3" json:"newest_revision,omitempty"`
 	// The IDs of the members that have the file. The command is refused unless these are exactly the members of the cluster when it is applied.
 	Members []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
 	// The number of the maintenance task that proposes the command. Unless it is 0, the command is refused if this task
 	// is no longer open.
-	Task          uint64 `protobuf:"varint,4,opt,name=task,proto3" json:"task,omitempty"`
+	Task uint64 `protobuf:"varint,4,opt,name=task,proto3" json:"task,omitempty"`
+	// The name of the safety snapshot, which keeps the state before the restore. It may be empty.
+	SafetySnapshot string `protobuf:"bytes,5,opt,name=safety_snapshot,json=safetySnapshot,proto3" json:"safety_snapshot,omitempty"`
+	// Whether the keys and leases stay. There is no staged file then, and sha256, members and task are not set.
+	InPlace bool `protobuf:"varint,6,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"`
+	// Unless it is 0, a restore in place takes effect only if this is the compacted revision.
+	IfCompactedAt int64 `protobuf:"varint,7,opt,name=if_compacted_at,json=ifCompactedAt,proto3" json:"if_compacted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -486,6 +493,27 @@ func (x *OnlineRestoreRequest) GetMembers() []uint64 {
 func (x *OnlineRestoreRequest) GetTask() uint64 {
 	if x != nil {
 		return x.Task
+	}
+	return 0
+}
+
+func (x *OnlineRestoreRequest) GetSafetySnapshot() string {
+	if x != nil {
+		return x.SafetySnapshot
+	}
+	return ""
+}
+
+func (x *OnlineRestoreRequest) GetInPlace() bool {
+	if x != nil {
+		return x.InPlace
+	}
+	return false
+}
+
+func (x *OnlineRestoreRequest) GetIfCompactedAt() int64 {
+	if x != nil {
+		return x.IfCompactedAt
 	}
 	return 0
 }
@@ -1049,12 +1077,15 @@ const file_proto_etcdserverpb_raft_internal_proto_rawDesc = "" +
 	"\x05batch\x18\xa0\x9c\x01 \x03(\v2(.upkeep.etcdserverpb.InternalRaftRequestR\x05batch\x12X\n" +
 	"\x10retention_sample\x18\xa1\x9c\x01 \x01(\v2+.upkeep.etcdserverpb.RetentionSampleRequestR\x0fretentionSample\x12>\n" +
 	"\vmaintenance\x18\xa2\x9c\x01 \x01(\v2\x1a.upkeep.schedulepb.CommandR\vmaintenance\x12R\n" +
-	"\x0eonline_restore\x18\xa3\x9c\x01 \x01(\v2).upkeep.etcdserverpb.OnlineRestoreRequestR\ronlineRestore\"\x85\x01\n" +
+	"\x0eonline_restore\x18\xa3\x9c\x01 \x01(\v2).upkeep.etcdserverpb.OnlineRestoreRequestR\ronlineRestore\"\xf1\x01\n" +
 	"\x14OnlineRestoreRequest\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\tR\x06sha256\x12'\n" +
 	"\x0fnewest_revision\x18\x02 \x01(\x03R\x0enewestRevision\x12\x18\n" +
 	"\amembers\x18\x03 \x03(\x04R\amembers\x12\x12\n" +
-	"\x04task\x18\x04 \x01(\x04R\x04task\"\x0f\n" +
+	"\x04task\x18\x04 \x01(\x04R\x04task\x12'\n" +
+	"\x0fsafety_snapshot\x18\x05 \x01(\tR\x0esafetySnapshot\x12\x19\n" +
+	"\bin_place\x18\x06 \x01(\bR\ainPlace\x12&\n" +
+	"\x0fif_compacted_at\x18\a \x01(\x03R\rifCompactedAt\"\x0f\n" +
 	"\rEmptyResponse\"p\n" +
 	"\x1bInternalAuthenticateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +

@@ -70,7 +70,7 @@ func (r *run) useRepository() []cluster.Option {
 		u.BackupTo, u.BackupKeepCount, u.BackupCompress = b.location, 0, compress
 		u.BackupIncrementalInterval, u.Settle = r.pace.length/4, 2*r.pace.heartbeat
 		if b.foundFrom != "" {
-			c.FoundFrom, c.FoundFromBumpRevision = b.foundFrom, b.bump
+			c.FoundFrom, c.BumpRevision = b.foundFrom, b.bump
 		}
 	})}
 }
@@ -92,13 +92,16 @@ func (b *backups) open(location string) (backup.Store, error) {
 	return backup.NewDirectory(vfs.OS{}, filepath.Join(b.dir, location)), nil
 }
 
-// useBackups takes a backup, or restores the cluster.
+// useBackups takes a backup, or restores or forces the cluster.
 func (r *run) useBackups(m, other *cluster.Member) {
 	r.t.Helper()
 	switch n := r.rng.IntN(6); {
-	case n < 2 && r.machines != nil:
+	case n == 0 && r.machines != nil:
 		r.quiet()
 		r.loseAllDisks()
+	case n == 1 && r.machines != nil:
+		r.quiet()
+		r.loseQuorum()
 	case n < 3:
 		r.askForBackup(m)
 	default:

@@ -191,13 +191,13 @@ func (d *day) goBack() {
 	newest := leader.Revision()
 	retained := newest - leader.CompactRevision()
 	to := newest - 1 - d.rng.Int64N(max(1, min(50, retained-2)))
-	restored := d.load.rec.BeginRestore(to)
+	restored := d.load.rec.BeginRecovery()
 	through := oneOf(d.rng, d.c.Members()...).Server()
 	result, err := through.RestoreOnline(d.t.Context(), restore.Options{ToRevision: to})
 	if err != nil {
 		d.t.Fatalf("restoring revision %d: %v", to, err)
 	}
-	restored(result.Revision)
+	restored(to, result.Revision)
 	d.restoredAt = result.Revision
 	for _, m := range d.c.Members() {
 		_, err := d.load.readAll(m, result.Revision)

@@ -89,7 +89,7 @@
 //
 // Two runs in five take backups. While the clients continue, they restore the cluster online, to a backup or to an
 // earlier revision, often with a power cut. With --join, all machines may also lose their disks, and found a new cluster
-// from the backups.
+// from the backups, or all but one, which lags and is forced.
 //
 // # A day
 //

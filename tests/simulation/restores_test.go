@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap/zapcore"
 
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance/restore"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
@@ -19,18 +21,26 @@ import (
 type restores struct {
 	// applied is the new revision of the last online restore that a member has applied. The caller of a restore may not learn it.
 	applied atomic.Int64
+	// forcedFrom and forcedAt are the revisions before and after the last forcing.
+	forcedFrom, forcedAt atomic.Int64
 	// unwatched contains the ranges of revisions, both ends exclusive, that a restore may have kept from the watchers.
 	unwatched [][2]int64
-	// foundFrom and bump are the values of --found-from and --found-from-bump-revision.
+	// foundFrom and bump are the values of --found-from and --recovery-bump-revision.
 	foundFrom string
 	bump      uint64
 }
 
-// readLog sets applied, from a log line of a member.
+// readLog sets the revisions, from a log line of a member.
 func (s *restores) readLog(message string, fields []zapcore.Field) {
+	isForced := strings.HasPrefix(message, "raised the revision after a recovery")
 	for _, f := range fields {
-		if message == "restored a snapshot" && f.Key == "revision" && f.Integer > s.applied.Load() {
+		switch {
+		case message == "restored a snapshot" && f.Key == "revision" && f.Integer > s.applied.Load():
 			s.applied.Store(f.Integer)
+		case isForced && f.Key == "revision-before":
+			s.forcedFrom.Store(f.Integer)
+		case isForced && f.Key == "revision":
+			s.forcedAt.Store(f.Integer)
 		}
 	}
 }
@@ -40,11 +50,17 @@ func (r *run) inHistory(rev int64) bool {
 	return rev <= r.load.Watched() && !slices.ContainsFunc(r.backups.unwatched, func(u [2]int64) bool { return u[0] < rev && rev < u[1] })
 }
 
-// beginRestore is like Recorder.BeginRestore.
+// beginRestore is beginRecovery for a revision that is known in advance.
 func (r *run) beginRestore(to int64) (restored func(rev int64)) {
-	watched, record := r.load.Watched(), r.load.rec.BeginRestore(to)
-	return func(rev int64) {
-		record(rev)
+	restoredTo := r.beginRecovery()
+	return func(rev int64) { restoredTo(to, rev) }
+}
+
+// beginRecovery is like Recorder.BeginRecovery.
+func (r *run) beginRecovery() (recovered func(to, rev int64)) {
+	watched, record := r.load.Watched(), r.load.rec.BeginRecovery()
+	return func(to, rev int64) {
+		record(to, rev)
 		r.backups.unwatched = append(r.backups.unwatched, [2]int64{watched, rev})
 		r.note("the cluster continues at revision %d, with the keys of revision %d", rev, to)
 	}
@@ -114,8 +130,8 @@ func (r *run) loseAllDisks() {
 	if err != nil || !r.inHistory(plan.Revision) {
 		return // there is no backup yet, or the result could not be checked
 	}
-	// The default would skip more revisions than the check of the history can hold.
-	rev := highest + 100
+	// The default needs a real date to pass the restores that have followed the backup.
+	rev := highest + 1_000_000
 	b.foundFrom, b.bump = b.location, uint64(rev-plan.Revision)
 	if plan.Revision == 1 {
 		b.bump++ // the bump is added to the revision of the last change, which is 0 if there was none
@@ -136,4 +152,40 @@ func (r *run) loseAllDisks() {
 	}
 	r.quiet()
 	restored(rev)
+}
+
+// loseQuorum replaces the disks of all machines but one, which has missed the last writes. That one is forced, and the
+// others join it, while the clients continue.
+func (r *run) loseQuorum() {
+	r.t.Helper()
+	b, leader, survivor := r.backups, r.c.Leader(), r.c.Follower()
+	term := leader.Status().RaftTerm
+	r.kill(survivor)
+	time.Sleep(5*r.pace.heartbeat + r.upTo(10*r.pace.heartbeat))
+	reached := leader.Server().Revision()
+	r.c.Wait("the watchers to receive all that the survivor has", func() bool { return r.load.Watched() >= reached })
+	if leader.Status().RaftTerm != term {
+		return // the survivor may have entries that the history lacks
+	}
+	others := slices.DeleteFunc(r.c.Members(), func(m *cluster.Member) bool { return m == survivor })
+	for _, m := range others {
+		r.kill(m)
+	}
+	r.checkBackups()
+	r.must(b.nextRepository())
+	r.seen.forgetCluster()
+	recovered := r.beginRecovery()
+	for _, m := range others {
+		r.wipe(m)
+	}
+	r.note("%s is forced, and the others join it", survivor.Name)
+	survivor.Reconfigure(func(c *config.Config) { c.ForceNewCluster = true })
+	r.revive(survivor)
+	survivor.AwaitReady()
+	r.kill(survivor)
+	survivor.Reconfigure(func(c *config.Config) { c.ForceNewCluster = false })
+	from, at := b.forcedFrom.Load(), b.forcedAt.Load()
+	r.quiet()
+	recovered(from, at)
+	r.reached.note(forcedLaggard.sign)
 }

@@ -42,7 +42,7 @@ var rareStates = []rareState{
 	{"a machine sets its data aside", "set the data of this machine aside"},
 	{"a member is forced", "forcing a cluster of one member"},
 	{"two clusters meet", "there are two clusters"},
-	overtakenChange, stalledCampaign,
+	overtakenChange, stalledCampaign, forcedLaggard,
 	cutDuring("a commit"), cutDuring("a compaction"), cutDuring("a defragmentation"), cutDuring("a rebuild"),
 	cutDuring("a state transfer"), cutDuring("the restore"), cutDuring("the founding"),
 	cutDuring("the start of a new member"), cutDuring("a forced start"),
@@ -51,6 +51,8 @@ var rareStates = []rareState{
 func cutDuring(work string) rareState {
 	return notedState("the power fails at a sync during " + work)
 }
+
+var forcedLaggard = notedState("the cluster continues from a forced member that lags")
 
 // The events of raft show these states; see noteOvertaking.
 var (

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -148,6 +149,8 @@ func (y *year) majorityLost() {
 		y.beforeForcing[dir] = true
 	}
 	y.setForced(survivor, true)
+	// With the history, the watchers can show which of the unanswered writes were kept. loseQuorum has the default.
+	survivor.Reconfigure(func(cfg *config.Config) { cfg.BumpRevision = 0 })
 	y.note("--force-new-cluster, which is never removed")
 	y.switchOn(survivor)
 	y.await(survivor.Name+" serves clients", func() bool { return serves(survivor) })

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -32,8 +31,6 @@ func restoredRevision(t *testing.T, program, line string) (rev int64, said strin
 	return info.Revision, out.String()
 }
 
-var advisedBump = regexp.MustCompile(`--bump-revision \d+ --mark-compacted`)
-
 func TestRestoreUsesNoRevisionAgain(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *network) {
 		time.Sleep(time.Until(time.Date(2030, time.May, 1, 0, 0, 0, 0, time.UTC)))
@@ -58,9 +55,9 @@ func TestRestoreUsesNoRevisionAgain(t *testing.T) {
 			if rev != saved+snapshot.DefaultBump {
 				t.Errorf("%s gives revision %d to one of two members", line, rev)
 			}
-			for _, flags := range []string{oneOfTwo + " " + advisedBump.FindString(said), "", ""} {
-				if rev, _ = restoredRevision(t, "upkeepctl", line+flags); rev < used+10_000 {
-					t.Errorf("%s%s gives revision %d, after an earlier one gave %d", line, flags, rev, used)
+			for range 2 {
+				if rev, _ = restoredRevision(t, "upkeepctl", line); rev < used+10_000 {
+					t.Errorf("%s gives revision %d, after an earlier one gave %d", line, rev, used)
 				}
 				used = rev
 				time.Sleep(time.Second)
@@ -84,15 +81,21 @@ func restoredOnce(t *testing.T) (c *cluster.Cluster, repository string, saved in
 }
 
 // The repository shows that there has been another restore since the requested revision.
-func TestSecondRestoreOfSeveralMembersNeedsALargerBump(t *testing.T) {
+func TestSecondRestoreOfSeveralMembersPassesTheBackups(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *network) {
 		c, repository, saved := restoredOnce(t)
+		used := c.Put("k", "later")
 		runAt(t, c, "backup run")
-		restoredRevision(t, "upkeepctl", "restore --from "+repository+oneOfTwo)
-		line := fmt.Sprint("restore --from ", repository, " --to-revision ", saved, oneOfTwo)
-		advice := advisedBump.FindString(refusedAt(t, c, line+" --data-dir "+t.TempDir()))
-		if rev, _ := restoredRevision(t, "upkeepctl", line+" "+advice); rev < saved+2*snapshot.DefaultBump {
-			t.Errorf("%q gives revision %d", advice, rev)
+		var dirs []string
+		founders := cluster.Founders(2)
+		for _, m := range founders {
+			dirs = append(dirs, t.TempDir())
+			runAt(t, c, fmt.Sprintf("restore --from %s --to-revision %d --data-dir %s --name %s --initial-cluster %s "+
+				"--initial-advertise-peer-urls %s", repository, saved, dirs[len(dirs)-1], m.Name,
+				config.FormatInitialCluster(founders), m.PeerURLs[0]))
+		}
+		if rev := cluster.Start(t, cluster.DataDirs(dirs...)).Put("k", "again"); rev <= used {
+			t.Errorf("the first write has revision %d, but the backups reach %d", rev, used)
 		}
 	})
 }

@@ -93,6 +93,7 @@ func Settings(cfg *config.Config) *config.Config {
 func Watches(cfg watch.Config) watch.Config {
 	cfg.QueueEntries, cfg.QueueBytes = queuedResponses, math.MaxInt32
 	cfg.CatchUpRevisions, cfg.CatchUpBytes = batchRevisions, math.MaxInt32
+	cfg.AwaitAnyRevision = true
 	return cfg
 }
 

@@ -166,6 +166,8 @@ type PinnedReader interface {
 // Watches creates the server side of watch streams. *watch.Hub implements it.
 type Watches interface {
 	NewStream() *watch.Stream
+	// IsOfOtherHistory reports whether a watcher would be cancelled because its start revision is far ahead.
+	IsOfOtherHistory(startRev int64) bool
 }
 
 // Leases reads and renews leases. Renew and TimeToLive are forwarded to the leader, and return its response.

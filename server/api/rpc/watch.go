@@ -140,6 +140,9 @@ func (w *watchStream) create(r *pb.WatchCreateRequest, first bool) error {
 	}
 	var err error
 	if opt.Allowed, err = w.mayWatch(r); err == nil {
+		if err := w.catchUpFor(r.StartRevision); err != nil {
+			return err
+		}
 		_, _, err = w.watchers.Create(opt)
 	}
 	switch {
@@ -152,6 +155,15 @@ func (w *watchStream) create(r *pb.WatchCreateRequest, first bool) error {
 	return w.refuse(&pb.WatchResponse{
 		Header: w.Headers.Header(), WatchId: noWatchID, Created: true, Canceled: true, CancelReason: refusalText(err),
 	})
+}
+
+// catchUpFor keeps a member that has not applied a restore yet from cancelling a watcher of the new revisions. Its
+// error ends the stream, so that the client tries again.
+func (w *watchStream) catchUpFor(startRev int64) error {
+	if w.Watches.IsOfOtherHistory(startRev) && w.KV.LinearizableRead(w.grpc.Context()) != nil {
+		return status.Error(codes.Unavailable, "etcdserver: this member cannot catch up with the start of a watcher")
+	}
+	return nil
 }
 
 // mayWatch returns an error unless the caller may read every key in the range. It also returns a function that

@@ -85,7 +85,7 @@ func (b *Boot) checkRevision(file *backend.File, recovered *wal.Recovered, appli
 		case raftnode.ChangesMembership(e), len(e.GetData()) == 0:
 		case raftnode.IsPlain(e):
 			highest++
-		case isRestore(e):
+		case restoreIn(e) != nil:
 			return nil // an online restore can lead to any revision
 		default:
 			commands, _ := raftnode.Commands(e) // an entry that cannot be decoded was not applied; checkReplay refuses it

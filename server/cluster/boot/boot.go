@@ -111,6 +111,8 @@ type Opened struct {
 	// Gone are the IDs of former members that this one must not call while it applies its log, because it continues
 	// without them. ForceNewCluster sets it.
 	Gone []uint64
+	// ForcedAt is the revision at which ForceNewCluster lets the cluster continue, or 0 if it keeps the revision.
+	ForcedAt int64
 }
 
 // End returns the position of the last entry in the log.

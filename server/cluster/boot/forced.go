@@ -2,29 +2,37 @@ package boot
 
 import (
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
-// ForceNewCluster implements --force-new-cluster. It removes all other members by appending membership changes to the log, and marks the
-// whole log as committed. This includes entries of which this member does not know whether they were committed: the lost members may have
-// acknowledged them to clients. But if one of them changes the membership, it is dropped, together with all later ones. The data, the cluster ID
-// and the member ID do not change, as in etcd. If the cluster already has only this member, the flag has no effect.
+// ForceNewCluster implements --force-new-cluster. It removes all other members by appending membership changes to the
+// log, and marks the whole log as committed. This includes entries of which this member does not know whether they were
+// committed: the lost members may have acknowledged them to clients. But if one of them changes the membership, it is
+// dropped, together with all later ones. The keys, the cluster ID and the member ID do not change, as in etcd.
+//
+// Clients may have seen later revisions than rev, that of the member's store: on the lost members, or on this one if
+// its directory is an old copy. So the last entry is a restore in place, even if there are no other members.
 //
 // Other programs may have removed all voters in this way, and then crashed. This member refuses the last of these removals, and so still has a
 // lost voter. Since it cannot return to its old cluster, whose log differs, ForceNewCluster completes the change even without the flag.
 //
 // Even without the flag, the only member of a cluster gets the peer URLs in --initial-advertise-peer-urls. There is no other member through
 // which they could be changed, and new members need them to reach this one.
-func (o *Opened) ForceNewCluster(known []membership.Member, logger *zap.Logger) error {
+func (o *Opened) ForceNewCluster(known []membership.Member, rev int64, logger *zap.Logger) error {
 	if !o.Restarted {
 		return nil
 	}
@@ -84,10 +92,46 @@ func (o *Opened) ForceNewCluster(known []membership.Member, logger *zap.Logger) 
 			zap.Strings("before", own.PeerURLs), zap.Strings("after", move.Member.PeerURLs))
 		changes = append(changes, move)
 	}
-	if len(changes) == 0 {
+	added, err := entriesOf(changes)
+	if err != nil {
+		return err
+	}
+	if o.Config.ForceNewCluster && o.Config.RecoveryBump() > 0 {
+		restore, err := o.restoreInPlace(rev)
+		if err != nil {
+			return err
+		}
+		added = append(added, restore)
+	}
+	if len(added) == 0 {
 		return nil
 	}
-	return o.force(changes, entries, end)
+	return o.force(added, entries, end)
+}
+
+// entriesOf returns an entry for each change, without an index and a term.
+func entriesOf(changes []membership.Change) (entries []*raftpb.Entry, err error) {
+	for _, c := range changes {
+		data, err := proto.Marshal(c.ConfChange())
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data})
+	}
+	return entries, nil
+}
+
+// restoreInPlace returns the entry that saves the history of a store at revision rev, and raises the revision. It also
+// sets o.ForcedAt.
+func (o *Opened) restoreInPlace(rev int64) (*raftpb.Entry, error) {
+	restore := &pb.OnlineRestoreRequest{
+		InPlace:        true,
+		NewestRevision: revision.After(rev, o.Config.RecoveryBump(), time.Now()),
+		SafetySnapshot: safety.Name(time.Now(), "term", o.Recovered.HardState.GetTerm()),
+	}
+	o.ForcedAt = apply.RevisionAfterRestore(restore.NewestRevision)
+	data, err := (&pb.InternalRaftRequest{OnlineRestore: restore}).MarshalVT()
+	return &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: data}, err
 }
 
 // moveTo returns the membership change that sets this member's peer URLs to --initial-advertise-peer-urls. It returns false if this flag
@@ -103,21 +147,14 @@ func (o *Opened) moveTo(own membership.Member) (membership.Change, bool) {
 	}, true
 }
 
-// force truncates the log after the given index, appends the membership changes, and syncs the log. It also updates o.Recovered, which then
-// contains the kept and the new entries.
-func (o *Opened) force(changes []membership.Change, kept []*raftpb.Entry, end uint64) error {
-	forced := o.Recovered.Resume(end + uint64(len(changes)))
+// force truncates the log after the given index, appends the added entries, and syncs the log. It also updates
+// o.Recovered, which then contains the kept and the new entries.
+func (o *Opened) force(added, kept []*raftpb.Entry, end uint64) error {
+	forced := o.Recovered.Resume(end + uint64(len(added)))
 	term := max(forced.GetTerm(), 1)
 	forced.Term = &term
-	var added []*raftpb.Entry
-	for i, c := range changes {
-		data, err := proto.Marshal(c.ConfChange())
-		if err != nil {
-			return err
-		}
-		added = append(added, &raftpb.Entry{
-			Type: raftpb.EntryConfChange.Enum(), Term: new(term), Index: new(end + uint64(i) + 1), Data: data,
-		})
+	for i, e := range added {
+		e.Term, e.Index = new(term), new(end+uint64(i)+1)
 	}
 	if err := o.WAL.Append(forced, added, nil); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)

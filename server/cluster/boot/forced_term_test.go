@@ -35,7 +35,8 @@ func TestForcedChangesHaveTheTermOfTheLastEntry(t *testing.T) {
 
 	o = open()
 	removal := membership.Change{Type: raftpb.ConfChangeRemoveNode, Member: membership.Member{ID: 2}, Forced: true}
-	if err := errors.Join(o.force([]membership.Change{removal}, entries, 1), o.WAL.Close()); err != nil {
+	added, err := entriesOf([]membership.Change{removal})
+	if err := errors.Join(err, o.force(added, entries, 1), o.WAL.Close()); err != nil {
 		t.Fatal(err)
 	}
 

@@ -39,7 +39,8 @@ func (b *Boot) replayFrom(applied uint64) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(longer.Entries, func(e *raftpb.Entry) bool { return e.GetIndex() > applied && isRestore(e) }) {
+	isLost := func(e *raftpb.Entry) bool { return e.GetIndex() > applied && needsFile(e) }
+	if slices.ContainsFunc(longer.Entries, isLost) {
 		return errRestored
 	}
 	if err := b.checkReplay(longer, applied); err != nil {
@@ -78,11 +79,20 @@ func isAlone(log *wal.Recovered) bool {
 	return members.follow(log.Entries) == nil && members.isOnly(log.Metadata.GetNodeID())
 }
 
-// isRestore reports whether an entry is an online restore. Such an entry cannot be applied again, because the file with its data is deleted
-// after the first time.
-func isRestore(e *raftpb.Entry) bool {
+// restoreIn returns the online restore in an entry, or nil.
+func restoreIn(e *raftpb.Entry) *pb.OnlineRestoreRequest {
 	var r pb.InternalRaftRequest
-	return !raftnode.IsPlain(e) && r.UnmarshalVT(e.GetData()) == nil && r.OnlineRestore != nil
+	if raftnode.IsPlain(e) || r.UnmarshalVT(e.GetData()) != nil {
+		return nil
+	}
+	return r.OnlineRestore
+}
+
+// needsFile reports whether an entry cannot be applied again, because it restores a file that is gone after the first
+// time.
+func needsFile(e *raftpb.Entry) bool {
+	restore := restoreIn(e)
+	return restore != nil && !restore.InPlace
 }
 
 // rolesAtStart returns the members at the start of a log. The log has only their IDs and roles.

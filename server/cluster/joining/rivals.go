@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
@@ -102,17 +103,30 @@ func (m *Member) describeRival(url string, other *peerpb.JoiningMachine) error {
 		return fmt.Errorf("%s shares machines with this cluster, but has the data of cluster %s. %s. If that is "+
 			"intended, correct --join and the member lists. Otherwise, %s",
 			url, identity.Hex(other.ClusterId), sides, rivalRemedy)
-	case own.Restored != 0 && other.Restored != 0 && own.Restored != other.Restored &&
-		len(own.Ancestors)+len(other.Ancestors) == 0:
-		return fmt.Errorf("%s was restored from another snapshot. %s. Restore all members from the same one", url, sides)
+	case areOfOneRestore(own, other):
+		return fmt.Errorf("%s was restored from another snapshot, with other flags, or by another release. %s. "+
+			"Restore all members from the same one, with the same command", url, sides)
 	}
 	return fmt.Errorf("%s runs in another cluster with the same ID, because one of the two was made with "+
 		"--force-new-cluster, from a snapshot, or from copied disks. %s: %s", url, sides, rivalRemedy)
 }
 
+// areOfOneRestore reports whether two rivals were probably meant to form one restored cluster. Members of two
+// restores of one snapshot have the same revision, and both have had a leader.
+func areOfOneRestore(a, b *peerpb.JoiningMachine) bool {
+	if a.Restored == 0 || b.Restored == 0 || len(a.Ancestors)+len(b.Ancestors) > 0 {
+		return false
+	}
+	return a.Restored != b.Restored || a.LogTerm == 1 || b.LogTerm == 1
+}
+
 // history continues a sentence about a member with its origin and its revision.
 func history(of *peerpb.JoiningMachine) string {
 	switch {
+	case len(of.Ancestors) > 0 && of.Restored != 0 && of.Revision >= of.Restored:
+		// The revision itself says nothing about the writes, because forcing has raised it.
+		return fmt.Sprintf("was forced at revision %d and has taken %s since", of.Restored,
+			english.Plural(int(of.Revision-of.Restored), "write", ""))
 	case len(of.Ancestors) > 0:
 		return "was forced and " + revisionOf(of)
 	case of.Restored != 0:

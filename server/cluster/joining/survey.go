@@ -98,8 +98,7 @@ func (m *Member) addSuccessor(s *Survey, url string, a *peerpb.JoiningAnswer) {
 	}
 	if takesWrites(a.From) {
 		s.Writer = url
-		s.Revisions = fmt.Sprintf("The forced cluster %s, and this member %s",
-			revisionOf(a.From), revisionOf(m.describe()))
+		s.Revisions = fmt.Sprintf("That cluster %s, and this member %s", history(a.From), revisionOf(m.describe()))
 	}
 }
 

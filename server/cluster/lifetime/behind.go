@@ -26,8 +26,9 @@ import (
 //	founds with --initial-cluster      waits for a running cluster   waits, too
 //	founds with --join                 waits for a running cluster   waits, too
 //	continues as the only member       fails                         continues
+//	continues with other members       fails, unless one serves      continues
 //
-// Other members with data need no backups for this, because the majority has all writes.
+// One of several members may only lag. So it decides after it has caught up with a quorum; see [OldCluster].
 
 const (
 	// repositoryRetry is the time between two attempts to read the repository before a bootstrap.
@@ -112,7 +113,7 @@ func (s *Starter) checkJoinedFounder(ctx context.Context) error {
 		return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster. To continue with its data, set "+
 			"--found-from %[1]s on all machines. A new cluster needs a location of its own", to)
 	}
-	file := backup.Holdings{Bump: s.Config.FoundFromBumpRevision}
+	file := backup.Holdings{Bump: s.Config.BumpRevision}
 	if file.Revision, err = snapshot.DataRevision(ctx, from); err != nil {
 		return fmt.Errorf("--found-from %s: %w", from, err)
 	}
@@ -121,7 +122,7 @@ func (s *Starter) checkJoinedFounder(ctx context.Context) error {
 	}
 	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster up to revision %d, but --found-from %s "+
 		"ends at revision %d. To continue with the backups, set --found-from %[1]s on all machines. To return to the "+
-		"snapshot, set --found-from-bump-revision to more than %[5]d",
+		"snapshot, set --recovery-bump-revision to more than %[5]d",
 		to, newest, from, file.Revision, newest-file.Revision)
 }
 
@@ -135,13 +136,12 @@ func errUnchecked(location string, cause error) error {
 func CheckOldCopy(
 	ctx context.Context, o *boot.Opened, a Attempt, repository *backup.Repository, h backup.Holdings, log *zap.Logger,
 ) error {
-	if o.Config.MayStartEmpty || o.Config.ForceNewCluster || h.Branch == "" || hasPendingMembers(o) {
+	if o.Config.ForceNewCluster || hasPendingMembers(o) {
 		return nil
 	}
 	newest, behind, err := exceedsSoon(ctx, repository, h)
 	if err != nil {
-		log.Warn("started without checking that the backups have no later revision than this member",
-			zap.String("location", repository.Location()), zap.Error(err))
+		warnUnchecked(log, repository, err)
 		return ctx.Err()
 	}
 	if !behind {
@@ -155,6 +155,11 @@ func CheckOldCopy(
 		"in %s. Mount the current volume, or move the data away and run %s with the flags for the member. To "+
 		"continue with the old data, %s", o.Config.DataDir, h.Revision, newest, repository.Location(),
 		cmdline.Ctl("restore --from", repository.Location()), force)
+}
+
+func warnUnchecked(log *zap.Logger, repository *backup.Repository, cause error) {
+	log.Warn("started without checking that the backups have no later revision than this member",
+		zap.String("location", repository.Location()), zap.Error(cause))
 }
 
 // hasPendingMembers reports whether the log changes the members after the database. Members that it adds may have

@@ -76,7 +76,7 @@ func (s *Starter) restore(ctx context.Context, o boot.Options, self config.Membe
 		// The members of the earlier cluster may have had the same URLs. If one of them returns, it must not count as a member of this one.
 		InitialClusterToken: rand.Text(),
 		// Clients of the earlier cluster may have seen later revisions. If these were used again, their watches would miss changes.
-		BumpRevision: s.Config.FoundFromBumpRevision, MarkCompacted: s.Config.FoundFromBumpRevision > 0,
+		BumpRevision: s.Config.BumpRevision, MarkCompacted: s.Config.BumpRevision > 0,
 		BumpAt: time.Now(),
 	})
 	if err != nil {

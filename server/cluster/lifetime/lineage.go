@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/lineage"
 	"github.com/upkeep-kv/upkeep/server/cluster/selfcheck"
+	"github.com/upkeep-kv/upkeep/server/state/digest"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 )
 
@@ -69,6 +70,11 @@ func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, hasFlag boo
 	start := lineage.Start{
 		Cluster: o.ClusterID, Revision: state.Store.Revision(), Term: o.End().Term, Forced: o.Config.ForceNewCluster, PeerURLs: own.PeerURLs,
 	}
+	if before.NeedsContent(start) && len(state.Cluster.Members()) > 1 {
+		if start.Content, err = digest.Content(o.Backend, state.Store); err != nil {
+			return l, dir.Unusable(err)
+		}
+	}
 	if o.Config.JoinStatefulSet != "" {
 		start.Service = o.Config.Join[0]
 	}
@@ -92,6 +98,9 @@ func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, hasFlag boo
 	}
 	if start.IsRestored() {
 		l.Restored = start.Revision
+	}
+	if start.Forced {
+		l.Restored = o.ForcedAt
 	}
 	if list, err := o.Config.Machines(); err == nil {
 		l.Join = list

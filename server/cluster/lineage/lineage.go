@@ -7,7 +7,7 @@
 //	how the cluster came to be   its lineage                       why
 //	founded                      the cluster ID
 //	--force-new-cluster          random                            only one member chooses it
-//	restored from a snapshot     derived from the revision         the members are restored one by one, and must agree
+//	restored from a snapshot     derived from the content          the members are restored one by one, and must agree
 //	restored from it again       derived from the last lineage     members of the last restore may still run
 //	copied to another place      derived from the list in --join   the copies start one by one, too
 //
@@ -89,7 +89,7 @@ type Record struct {
 	// WAL is the directory of the log, relative to the data directory unless it is set with --wal-dir. "" means unknown.
 	WAL string `json:"wal,omitempty"`
 
-	// Restored is the revision of the snapshot from which this member was restored, or 0.
+	// Restored is the revision at which this member was restored or forced, or 0.
 	Restored int64 `json:"restored,omitempty"`
 	// Next replaces Lineage at the next start, unless a leader has written to the restored log by then.
 	Next uint64 `json:"next,omitempty"`
@@ -209,9 +209,9 @@ func Match(a, b uint64) bool { return a == b || a == 0 || b == 0 }
 // forced returns the lineage for a member that continues alone.
 func forced() uint64 { return rand.Uint64() | 1 }
 
-// restored returns the lineage of a cluster that was restored at a revision.
-func restored(cluster uint64, revision int64) uint64 {
-	return derive(fmt.Sprintf("cluster %x restored at revision %d", cluster, revision))
+// restored returns the lineage of a restored cluster. So members that differ refuse each other, whatever the cause.
+func restored(cluster uint64, revision int64, content uint64) uint64 {
+	return derive(fmt.Sprintf("cluster %x restored at revision %d with content %x", cluster, revision, content))
 }
 
 // Again returns the lineage for a cluster that is restored from the same snapshot as the one with the given lineage.

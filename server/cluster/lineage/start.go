@@ -11,6 +11,7 @@ import (
 type Start struct {
 	Cluster  uint64
 	Revision int64  // of its store
+	Content  uint64 // the hash of its state, if Record.NeedsContent and if there are other members
 	Term     uint64 // of the last entry in its log
 	Forced   bool   // this start has forced a new cluster
 	// PeerURLs are those of this member in its member list. Service is the value of --join, if the member runs with --join-statefulset.
@@ -29,11 +30,16 @@ func (r Record) After(s Start) uint64 {
 	case r.Next != 0 && s.IsRestored():
 		return r.Next
 	case r.Lineage == 0 && s.IsRestored():
-		return restored(s.Cluster, s.Revision)
+		return restored(s.Cluster, s.Revision, s.Content)
 	case s.IsCopiedPod():
 		return Copied(s.Cluster, []string{s.Service})
 	}
 	return r.Lineage
+}
+
+// NeedsContent reports whether the lineage after a start may depend on Start.Content, which takes a read of all keys.
+func (r Record) NeedsContent(s Start) bool {
+	return s.IsRestored() && (r.Cluster != s.Cluster || r.Lineage == 0)
 }
 
 // IsRestored reports whether the member has data, although no leader has ever written to its log.

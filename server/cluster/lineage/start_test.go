@@ -23,7 +23,7 @@ func TestAfter(t *testing.T) {
 		"a founder":                   {Record{}, Start{Cluster: 7, Revision: 1, Term: 1}, 0},
 		"a directory of etcd":         {Record{}, Start{Cluster: 7, Revision: 5, Term: 2}, 0},
 		"the file of another cluster": {known, Start{Cluster: 9, Revision: 5, Term: 2}, 0},
-		"a restored directory":        {Record{}, Start{Cluster: 7, Revision: 5, Term: 1}, restored(7, 5)},
+		"a restored directory":        {Record{}, Start{Cluster: 7, Revision: 5, Term: 1}, restored(7, 5, 0)},
 		"restored again":              {Record{Cluster: 7, Next: 9}, Start{Cluster: 7, Revision: 5, Term: 1}, 9},
 		"a leader was faster":         {Record{Cluster: 7, Lineage: 8, Next: 9}, Start{Cluster: 7, Term: 2}, 8},
 		"a pod":                       {known, pod("db-0." + service), 8},

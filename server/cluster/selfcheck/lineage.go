@@ -30,6 +30,9 @@ func (c *Checker) Lineage() uint64 { return c.lineage.Load() }
 func (c *Checker) LearnLineage(ctx context.Context, keep func(lineage uint64) error) {
 	for pause := firstLearnPause; c.Lineage() == 0; pause = min(2*pause, longestLearnPause) {
 		if lineage := c.askLineage(ctx); lineage != 0 {
+			if c.refetchFor(lineage) {
+				return
+			}
 			err := keep(lineage)
 			if err == nil {
 				c.lineage.Store(lineage)

@@ -1,6 +1,7 @@
 package selfcheck
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -45,12 +46,41 @@ func (c *Checker) settleRestore(s joining.Survey, outrun bool) bool {
 	default:
 		return false
 	}
+	c.startAgainWith(change, reason)
+	return true
+}
+
+// The first entries of a founder have the same indexes and terms as those that a restore stands for. So if one member
+// was not restored, and starts empty with the same flags, raft takes its log for a match, and sends it no data.
+
+// CheckFounder stops a member that has founded a log of its own beside a restored cluster, and then returns false. Call
+// it after a quorum has answered, and before the member serves clients.
+func (c *Checker) CheckFounder(ctx context.Context) bool {
+	if c.Lineage() != 0 || !c.HasFoundingEntries {
+		return true
+	}
+	return !c.refetchFor(c.askLineage(ctx))
+}
+
+// refetchFor stops this member, and returns true, if its log cannot lead to the data of a cluster with the given
+// lineage. The next start fetches the database of another member.
+func (c *Checker) refetchFor(learned uint64) bool {
+	if !c.HasFoundingEntries || learned == 0 || learned == c.ClusterID {
+		return false
+	}
+	const reason = "this member has started empty, but the other members were restored"
+	c.Note(boot.Note{Reason: reason, Automatic: true})
+	c.startAgainWith(func(r *lineage.Record) { r.Lineage = learned }, reason)
+	return true
+}
+
+// startAgainWith changes the record, and stops the member.
+func (c *Checker) startAgainWith(change func(*lineage.Record), reason string) {
 	if err := c.ChangeRecord(change); err != nil {
 		c.Fail(fmt.Errorf("%s, but this cannot be stored: %w", reason, err))
 	} else {
 		c.Fail(startAgainError(reason))
 	}
-	return true
 }
 
 // startAgainError is ErrStartAgain with another text.

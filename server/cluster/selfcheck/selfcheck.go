@@ -37,6 +37,8 @@ type Config struct {
 	Logger           *zap.Logger
 	ElectionTimeout  time.Duration
 
+	// HasFoundingEntries means that the log at the start begins with its first entry, and not with a snapshot.
+	HasFoundingEntries bool
 	// PreviousRelease is the oldest release beside which this member works, or "" for any.
 	PreviousRelease string
 	// LookupDelay returns how long it takes to look up the host names of the peers. It may be nil.

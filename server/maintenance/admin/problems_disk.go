@@ -18,6 +18,11 @@ func diskProblems(members []*schedulepb.Figures) (found []string) {
 		if text := diskProblem(f, members); text != "" {
 			found = append(found, text)
 		}
+		if size := max(f.FullDisk.GetSafetyBytes(), f.LowDisk.GetSafetyBytes()); size > 0 {
+			found = append(found, fmt.Sprintf("safety snapshots take %s of the disk of %s: move those that you still "+
+				"need out of safety/ in its data directory, and delete the others",
+				bytesize.Text(size), maintenance.NameOf(f)))
+		}
 	}
 	return found
 }

@@ -33,6 +33,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
 // Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups,
@@ -41,6 +42,7 @@ type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
 	Dir           boot.Dir
+	Safety        *safety.Folder
 	Disk          boot.Disk
 	Clock         func() time.Time
 

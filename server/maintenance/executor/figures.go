@@ -25,6 +25,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance/nospace"
 	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
 // commitHangsAfter is how long a commit must wait before its member is unfit for maintenance. A task starts only while
@@ -51,6 +52,7 @@ type memberFigures struct {
 	settings   *room.Settings
 	writeRate  func() float64 // see Member.WriteRate
 	space      *quota.DiskSpace
+	safety     *safety.Folder
 	account    func() *schedulepb.Account
 	room       *nospace.RoomMaker
 	forecast   atomic.Pointer[forecast.Warning] // nil if there is none
@@ -100,6 +102,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.ChecksItself, f.Damage, f.WantsComparison = m.healer != nil, m.healer.Status(), m.healer.WantsComparison()
 	f.Time = m.clock().UnixNano()
 	reportDisks(f, disks, m.peers.RoomForState(raft.Applied))
+	reportSafety(f, disks, m.safety)
 	f.Account = account
 	if warning := m.warning(); warning != nil && len(m.alarms.list()) == 0 {
 		f.Forecast = warning.Text

@@ -4,6 +4,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
 // reportDisks adds a measurement of the disks to the figures. forState is the result of Transport.RoomForState.
@@ -19,6 +20,15 @@ func reportDisks(f *schedulepb.Figures, disks *quota.Disks, forState int64) {
 	}
 	f.FullDisk = fullDisk(disks, forState)
 	f.LowDisk = reportDisk(disks.Low())
+}
+
+// reportSafety adds the size of the safety snapshots to the figures, if their disk lacks space.
+func reportSafety(f *schedulepb.Figures, disks *quota.Disks, folder *safety.Folder) {
+	for _, d := range []*schedulepb.FullDisk{f.FullDisk, f.LowDisk} {
+		if d != nil && d.Path == disks.Data.Dir {
+			d.SafetyBytes = folder.Bytes()
+		}
+	}
 }
 
 // fullDisk returns the disk that keeps this member from storing writes, or nil. A member that has no room for the state

@@ -59,7 +59,7 @@ func (m *Executor) openFigures() {
 	m.figures = &memberFigures{
 		id: of.ID, cfg: of.Config, clock: of.Clock, state: of.State, alarms: m.alarms,
 		node: of.Node, peers: of.Transport, votes: of.Votes, healer: of.Healer,
-		limit: of.Limit, space: of.Space, account: m.Account,
+		limit: of.Limit, space: of.Space, safety: of.Safety, account: m.Account,
 		writesWait: of.WritesWait, logStall: of.LogStall, expiring: of.Expiring,
 		guard:      of.Guard,
 		stalledFor: of.LogStalledFor,
@@ -139,8 +139,9 @@ func (m *Executor) openRestorer() {
 	of := m.member
 	r := of.State
 	m.restorer = restore.New(restore.Config{
-		MemberID: of.ID, SnapDir: of.Dir.Snap, SafetyDir: of.Dir.Safety(), FreeBytes: of.Disk.Free,
-		Backend: r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport,
+		MemberID: of.ID, SnapDir: of.Dir.Snap, Safety: of.Safety, Bump: of.Config.RecoveryBump(),
+		FreeBytes: of.Disk.Free,
+		Backend:   r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport,
 		Images: of.Images, Histories: m.histories, Agent: m.agent, Logger: of.Logger, Busy: m.view.busy,
 		Propose: of.Log.Propose, Pause: &r.LoadNanos, UntilStopping: of.UntilStopping,
 		RequestTimeout: of.Config.RequestTimeout(), Admit: m.room.AdmitRestore, Figures: m.view.Figures,

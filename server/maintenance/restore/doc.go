@@ -10,8 +10,8 @@
 //	commit                 proposes one command, with the SHA-256 of the file and the IDs of the members
 //	compare                compares the HashKVs of all members
 //
-// When a member applies the command, it replaces its database with the staged file, and the cluster continues at revision 1002.
-// server/state/apply/restore.go describes how the revisions are chosen.
+// When a member applies the command, it replaces its database with the staged file, and the cluster continues at the
+// revision that revision.After has chosen. On m0, the replaced file becomes the safety snapshot; see package safety.
 //
 // A member that has missed the command gets a state transfer, because the others no longer have the staged file.
 //

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -30,6 +32,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
 const (
@@ -39,14 +42,12 @@ const (
 	outcomePollInterval = 200 * time.Millisecond
 )
 
-// dirMode is the mode of the directory for safety snapshots.
-const dirMode = 0o700
-
 // Config contains the components of the member that a Restorer uses.
 type Config struct {
 	MemberID  uint64
 	SnapDir   string // for files that are received, prepared and staged
-	SafetyDir string // for safety snapshots, which contain the state before a restore
+	Safety    *safety.Folder
+	Bump      uint64 // as in revision.After
 	FreeBytes func(dir string) (int64, error)
 	Backend   *backend.Backend
 	Store     *mvcc.Store
@@ -213,7 +214,7 @@ func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result 
 			return result, err
 		}
 	}
-	if result.SafetySnapshot, err = r.saveSafety(ctx, o); err != nil {
+	if result.SafetySnapshot, err = r.saveSafety(ctx, o, task); err != nil {
 		return result, err
 	}
 	proposed := false // whether the command may have been applied
@@ -246,7 +247,9 @@ func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result 
 	}
 	// This member may stall before the command is in the log, so only apply can tell whether the task is still open.
 	command := &pb.OnlineRestoreRequest{
-		Sha256: prepared.SHA256, NewestRevision: prepared.Newest, Members: members, Task: task,
+		Sha256: prepared.SHA256, Members: members, Task: task, SafetySnapshot: filepath.Base(result.SafetySnapshot),
+		// This cluster may have started empty, and know nothing of the revisions that have followed the snapshot.
+		NewestRevision: revision.After(max(prepared.Newest, r.Store.Revision()), r.Bump, time.Now()),
 	}
 	if ctx.Err() != nil {
 		r.giveUpStaged(members, prepared.SHA256)
@@ -278,6 +281,9 @@ func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result 
 		return result, err
 	}
 	result.Pause = time.Duration(r.Pause.Load())
+	if err := r.Safety.Complete(ctx); err != nil {
+		return result, fmt.Errorf("restored at revision %d, but %w", result.Revision, err)
+	}
 	o.Report("compare", 0, 0)
 	v, err := integrity.Compare(ctx, r.Histories)
 	if err != nil || !v.Equal() {
@@ -335,7 +341,7 @@ func (r *Restorer) commit(
 		}
 	}
 	return 0, fmt.Errorf("it is unknown whether the restore was applied: %w; compare the current revision of the cluster with the previous one; "+
-		"the safety snapshot exists in any case", err)
+		"the safety snapshot exists in any case, but may lack the writes during the restore", err)
 }
 
 // lastRestore returns the log index of the last restore that this member has applied, or 0 if there was none.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/internal/lazyregexp"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
@@ -21,56 +19,30 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/cluster/peers"
 	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/safety"
 )
 
 // stagedChunk is the number of bytes of a staged file that are sent at a time.
 const stagedChunk = 256 << 10
 
-// saveSafety saves a snapshot of the current state on this member. It can be used to undo the restore.
-func (r *Restorer) saveSafety(ctx context.Context, o Options) (string, error) {
-	report := o.Report
-	report("safety snapshot", 0, 0)
-	dir := r.SafetyDir
-	if err := os.MkdirAll(dir, dirMode); err != nil {
-		return "", err
-	}
-	if err := removeUnfinished(dir); err != nil {
-		return "", err
-	}
+// saveSafety saves a snapshot of the current state on this member, and returns its path. It can be used to undo the
+// restore. Apply brings it up to date; see package safety.
+func (r *Restorer) saveSafety(ctx context.Context, o Options, task uint64) (string, error) {
+	o.Report("safety snapshot", 0, 0)
 	needed := reserve.RestoreFiles * r.Backend.Sizes().File
-	if free := reserve.Measured(r.FreeBytes(dir)); free < needed {
-		return "", refuse("the disk of %s has %d free bytes, but the safety snapshot, the staged snapshot and the new database need about %d",
-			dir, free, needed)
+	if free := reserve.Measured(r.FreeBytes(r.SnapDir)); free < needed {
+		return "", refuse("the disk of %s has %d free bytes, but the safety snapshot, the staged snapshot and the new "+
+			"database need about %d; earlier safety snapshots take %d", r.Safety.Dir, free, needed, r.Safety.Bytes())
 	}
-	take := r.Backend.Snapshot
-	if o.Snapshot != "" && r.Backend.Damage() != nil { // the restore may be the repair
-		take = r.Backend.UncheckedSnapshot
-	}
-	image, err := take(ctx)
+	name := safety.Name(time.Now(), "task", task)
+	err := r.Safety.Save(ctx, name, safety.SaveOptions{
+		EvenIfDamaged: o.Snapshot != "", // the restore may be the repair
+		Progress:      func(done, total int64) { o.Report("safety snapshot", done, total) },
+	})
 	if err != nil {
 		return "", refuse("the safety snapshot could not be saved: %s", err)
 	}
-	defer image.Close()
-	path := filepath.Join(dir, fmt.Sprintf("before-restore-%s-revision-%d.db", time.Now().UTC().Format("20060102T150405Z"), r.Store.Revision()))
-	if _, err = snapshot.SaveImage(ctx, image, path, snapshot.SaveOptions{
-		Progress: func(done, total int64) { report("safety snapshot", done, total) },
-	}); err != nil {
-		return "", refuse("the safety snapshot could not be saved: %s", err)
-	}
-	return path, nil
-}
-
-var unfinishedSafety = lazyregexp.New(`^before-restore-[0-9]{8}T[0-9]{6}Z-revision-[0-9]+\.db\.part$`)
-
-// removeUnfinished removes the safety snapshots that a killed process has left unfinished.
-func removeUnfinished(dir string) error {
-	unfinished, err := vfs.Find(dir, "before-restore-*.part")
-	for _, file := range unfinished {
-		if unfinishedSafety.MatchString(filepath.Base(file)) {
-			err = errors.Join(err, os.Remove(file))
-		}
-	}
-	return err
+	return r.Safety.Path(name), nil
 }
 
 // prepare creates the new database for all members, and stages it on this member.
@@ -84,7 +56,7 @@ func (r *Restorer) prepare(ctx context.Context, source string, rev int64) (snaps
 		return prepared, refuse("%s", err)
 	}
 	// This file becomes the database. If its owner cannot be changed, the start has already said so.
-	_ = vfs.KeepOwner(filepath.Dir(r.SafetyDir), "")
+	_ = vfs.KeepOwner(filepath.Dir(r.Safety.Dir), "")
 	if err = r.Images.Stage(work, prepared.SHA256); err != nil {
 		os.Remove(work)
 	}

@@ -39,6 +39,7 @@ type Config struct {
 	// Limits counts the applied keys and their sizes. The limits are enforced before a request is proposed, and not in this package; see
 	// package limits.
 	Limits *limits.Limits
+	Safety Safety // nil in offline tools
 	Logger *zap.Logger
 	// Staged returns the path of the staged file of an online restore, given the SHA-256 of the file.
 	Staged func(sha256 string) string
@@ -61,6 +62,15 @@ type Config struct {
 	Irreparable func() bool
 	// LogEndAtStart is the index of the last entry that an earlier run may have applied.
 	LogEndAtStart uint64
+}
+
+// Safety keeps the state that a restore replaces, outside of the replicated state. *safety.Folder implements it. name
+// is the name of the safety snapshot in the command.
+type Safety interface {
+	// KeepHistory saves the database, if it can.
+	KeepHistory(name string)
+	// KeepReplaced calls replace, and keeps the file that it replaces.
+	KeepReplaced(name string, replace func() error) error
 }
 
 // Observer is notified of applied entries, on the apply goroutine. It must not influence the state. So unlike the Machine, it may read the

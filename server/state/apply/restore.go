@@ -21,12 +21,16 @@ import (
 // are kept. Keys and leases are taken from the staged file. The restored state gets a revision above all previous ones, and everything
 // before it is compacted:
 //
-//	before   revision 1000; the newest revision in the file is 700
+//	before   revision 700; the command says that clients may have seen revision 1000 (see revision.After)
 //	after    revision 1002, with the keys from the file; compacted at 1002
 //
-// Revision 1001 is skipped so that all watchers are canceled. They cannot continue, because a restore has no events. A watcher is canceled
-// if the next revision that it needs is below the compacted revision. For a watcher that has received all events, the next revision is
-// 1001. So the compacted revision must be at least 1002.
+// A restore in place has no file, and only raises the revision; see restore_in_place.go.
+
+// RevisionAfterRestore returns the revision of a restored store whose clients may have seen the revision newest.
+//
+// One revision is skipped so that all watchers are canceled. They cannot continue, because a restore has no events. A
+// watcher is canceled if the next revision that it needs is below the compacted one, and it may need newest+1.
+func RevisionAfterRestore(newest int64) int64 { return newest + 2 }
 
 // Errors of an online restore. They are the same on all members.
 var (
@@ -74,6 +78,9 @@ func Barrier(view *backend.View) (index uint64, err error) {
 
 // onlineRestore applies an entry that consists of an online restore.
 func (m *Machine) onlineRestore(e raftnode.Entry, r *pb.OnlineRestoreRequest) raftnode.Result {
+	if r.InPlace {
+		return m.restoreInPlace(e, r)
+	}
 	refuse := func(err error) raftnode.Result {
 		m.Backend.Begin().Commit(e.Index, e.Term)
 		return raftnode.Result{Err: err}
@@ -97,7 +104,7 @@ func (m *Machine) onlineRestore(e raftnode.Entry, r *pb.OnlineRestoreRequest) ra
 		err := errors.New("the damaged database has refused a restore that is valid; restart this member")
 		return raftnode.Result{Err: &raftnode.FatalError{Err: err}}
 	}
-	rev := before + 2
+	rev := RevisionAfterRestore(before)
 	m.Observer.Restoring(true)
 	defer m.Observer.Restoring(false)
 	if err := m.install(e, r, rev); err != nil {
@@ -153,7 +160,11 @@ func (m *Machine) install(e raftnode.Entry, r *pb.OnlineRestoreRequest, rev int6
 	if err != nil {
 		return err
 	}
-	return m.replace(file, e.Index)
+	replace := func() error { return m.replace(file, e.Index) }
+	if m.Safety == nil {
+		return replace()
+	}
+	return m.Safety.KeepReplaced(r.SafetySnapshot, replace)
 }
 
 // keptMeta returns writes that copy the bucket `meta` to the restored database. It omits the position in the log and

@@ -32,6 +32,9 @@ const (
 	shortTTLs     = "TTLs of the leases"
 )
 
+// These parts are the member list.
+const members, removedMembers = "members", "removed members"
+
 // parts lists the hashed buckets. The function shared, if set, reduces a value to what all members must have in common.
 var parts = []struct {
 	name   string
@@ -44,8 +47,8 @@ var parts = []struct {
 	{"roles", schema.AuthRoles, nil},
 	{"leases", schema.Lease, leaseWith(longestMinTTL)},
 	{shortTTLs, schema.Lease, leaseWith(0)},
-	{"members", schema.Members, memberRole},
-	{"removed members", schema.MembersRemoved, func([]byte) []byte { return nil }}, // etcd stores no reason
+	{members, schema.Members, memberRole},
+	{removedMembers, schema.MembersRemoved, func([]byte) []byte { return nil }}, // etcd stores no reason
 }
 
 // leaseWith reduces a lease to its ID and its TTL. A feature gate of each member decides whether it also stores the

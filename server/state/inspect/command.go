@@ -48,6 +48,8 @@ func commandText(c *pb.InternalRaftRequest) string {
 		return "record the revision at " + time.Unix(0, c.RetentionSample.TimeUnixNano).UTC().Format(time.RFC3339)
 	case c.Maintenance != nil:
 		return maintenanceText(c.Maintenance)
+	case c.OnlineRestore.GetInPlace():
+		return "raise the revision after a recovery, and compact the history"
 	case c.OnlineRestore != nil:
 		return "replace all keys and leases by those of a snapshot"
 	}

@@ -61,7 +61,7 @@ var partsOf = []struct{ pattern, holds string }{
 	{"member/wal/*.wal.lost-*", "a segment of a log that was set aside before a repair"},
 	{"member/wal/*.tmp", "an empty segment that the log will use next"},
 	{"member/wal/*.broken", "a segment of the log as it was before a start removed its incomplete end"},
-	{"safety/*", "the database before an online restore"},
+	{"safety/*", "the database before forcing or an online restore"},
 	{"fixtures", "the certificates and keys for --auto-tls and --peer-auto-tls"},
 	{"member.old-*", "the data of an earlier member on this machine, which was removed from its cluster"},
 	{"restore.part", "a restore that is not finished"},

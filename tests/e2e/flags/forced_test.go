@@ -21,6 +21,7 @@ type forced struct {
 
 // TestForceNewCluster: a cluster loses two of its three voters and a learner. The third voter continues alone with
 // --force-new-cluster. It keeps its data, its ID and the cluster ID, as with etcd, and members can be added again.
+// Only with --like etcd does it also keep its revision.
 func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
 	results := map[string]forced{}
@@ -62,6 +63,9 @@ func forceNewCluster(t *testing.T, program string) forced {
 	}
 	survivor.Kill()
 	survivor.Append("--force-new-cluster")
+	if program != proc.Peer(t, "etcd") {
+		survivor.Append("--like=etcd")
+	}
 	survivor.Restart()
 	result := look(t, survivor, list.Header.ClusterId, list.Header.MemberId)
 	if result.revision != before.Header.Revision || result.keys != before.Count {

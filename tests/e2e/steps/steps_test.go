@@ -24,6 +24,7 @@ func TestKillAtEveryStep(t *testing.T) {
 	t.Run("rebuild", killAtRebuild)
 	t.Run("online restore", killAtOnlineRestore)
 	t.Run("start", killAtStart)
+	t.Run("forced start", killAtForcedStart)
 	t.Run("checkpoint", killAtCheckpoint)
 	t.Run("commands", killCommands)
 }

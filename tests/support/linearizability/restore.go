@@ -21,11 +21,11 @@ type Restore struct {
 	Return int64 `json:"return"`
 }
 
-// BeginRestore must be called before a restore of revision to can take effect. If it has taken effect, call the result
-// with the new revision.
-func (r *Recorder) BeginRestore(to int64) (restored func(rev int64)) {
+// BeginRecovery must be called before a restore or a forcing can take effect. If it has taken effect, call the result
+// with the revision whose keys have returned, and with the new revision.
+func (r *Recorder) BeginRecovery() (recovered func(to, rev int64)) {
 	call, _ := r.now()
-	return func(rev int64) {
+	return func(to, rev int64) {
 		end, _ := r.now()
 		r.mu.Lock()
 		defer r.mu.Unlock()

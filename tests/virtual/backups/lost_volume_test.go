@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -92,7 +93,7 @@ func TestRestoredDatabaseFoundsOnlyOnceBesideBackups(t *testing.T) {
 		wipe(m)
 		m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = filepath.Join(restored, "member", "snap", "db") })
 		m.Restart()
-		if rev := m.Status().Header.Revision; rev <= first.Revision || rev > snapshot.RevisionAt(time.Now()) {
+		if rev := m.Status().Header.Revision; rev <= first.Revision || rev > revision.OfClock(time.Now()) {
 			t.Errorf("the cluster starts at revision %d, and its source at %d", rev, first.Revision)
 		}
 		takeFull(c)
@@ -130,10 +131,10 @@ func TestAdvisedBumpOfARestoredDatabaseStaysWithTheClock(t *testing.T) {
 		time.Sleep(time.Minute)
 		wipe(m)
 		m.Reconfigure(func(cfg *config.Config) {
-			cfg.FoundFrom, cfg.FoundFromBumpRevision = filepath.Join(restored, "member", "snap", "db"), uint64(used)
+			cfg.FoundFrom, cfg.BumpRevision = filepath.Join(restored, "member", "snap", "db"), uint64(used)
 		})
 		m.Restart()
-		if rev, now := m.Status().Header.Revision, snapshot.RevisionAt(time.Now()); rev <= used || rev > now {
+		if rev, now := m.Status().Header.Revision, revision.OfClock(time.Now()); rev <= used || rev > now {
 			t.Errorf("the cluster starts at revision %d, want one between %d and %d", rev, used, now)
 		}
 	})

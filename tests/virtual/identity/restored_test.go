@@ -68,7 +68,7 @@ func TestRestoredFromDifferentSnapshots(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		for i := range files {
-			expectRival(t, fmt.Sprint("another snapshot. That member was restored at revision ", 3-i), c.Member(i))
+			expectRival(t, fmt.Sprint("another release. That member was restored at revision ", 3-i), c.Member(i))
 		}
 		c.Member(0).Kill()
 	})

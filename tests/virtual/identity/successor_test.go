@@ -38,7 +38,7 @@ func TestMajorityReturnsBesideForcedMember(t *testing.T) {
 			}
 		}
 		expectHeld("after their start")
-		sides := fmt.Sprintf("cluster has revision %d, and this member has revision %d", revision-1, revision)
+		sides := fmt.Sprintf("has taken 0 writes since, and this member has revision %d", revision)
 		expectRival(t, sides, old...)
 		expectRival(t, "this one was forced", forced)
 		for _, m := range c.Members() {

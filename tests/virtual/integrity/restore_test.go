@@ -298,11 +298,13 @@ func TestOnlineRestoreGivenUp(t *testing.T) {
 		defer cancel()
 		staged := 0
 		m := c.Follower()
-		s, safety := m.Server(), filepath.Join(m.DataDir(), "safety")
+		safety := filepath.Join(m.DataDir(), "safety")
 		unfinished := filepath.Join(safety, "before-restore-20000101T000000Z-revision-2.db.part")
 		if err := errors.Join(os.MkdirAll(safety, 0o700), os.WriteFile(unfinished, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
+		m.Restart()
+		s := m.Server()
 		_, err := s.RestoreOnline(ctx, restore.Options{ToRevision: at, Report: func(phase string, _, _ int64) {
 			if strings.HasPrefix(phase, "stage on ") {
 				if staged = stagedFiles(c); staged == 2 { // one on this member, and one on another
