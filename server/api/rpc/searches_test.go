@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -39,8 +40,8 @@ func (s searched) ReadTxnWithin(ctx context.Context, r *pb.TxnRequest, maxBytes 
 	return apply.CountedReadTxn(ctx, read, r, -1, maxBytes, &apply.Work{})
 }
 
-// storeWith returns a store with the given number of keys from k0000 onwards.
-func storeWith(t *testing.T, keys int) *mvcc.Store {
+// storeWith returns a store with the given number of keys from k0000 onwards, and then one for each value.
+func storeWith(t *testing.T, keys int, values ...[]byte) *mvcc.Store {
 	b := must(backend.Open(backend.Config{Path: filepath.Join(t.TempDir(), "db"), NoSync: true}))(t)
 	t.Cleanup(func() { b.Close() })
 	store := must(mvcc.Open(b, mvcc.Config{}))(t)
@@ -49,6 +50,9 @@ func storeWith(t *testing.T, keys int) *mvcc.Store {
 	w := store.Begin(batch)
 	for i := range keys {
 		w.Put(fmt.Appendf(nil, "k%04d", i), nil, 0)
+	}
+	for i, value := range values {
+		w.Put(fmt.Appendf(nil, "k%04d", keys+i), value, 0)
 	}
 	w.End()
 	batch.Commit(1, 1)
@@ -97,6 +101,26 @@ func TestLongSearchesWaitForAProcessor(t *testing.T) {
 				}
 				awaitReturned(t, deps.Budget)
 			}
+		}
+	})
+}
+
+// A transaction that only reads can try again with more memory. So it must not be refused for the largest pairs that
+// its range could have selected.
+func TestReadingTransactionIsNotChargedForOtherPairs(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const small = 5000
+		large := slices.Repeat([][]byte{make([]byte, 100_000)}, 200)
+		f := newFake()
+		deps := f.deps()
+		deps.LimitedKV, deps.Budget = searched{measured{f}, storeWith(t, small, large...)}, budget.New(16<<20)
+		h := startWith(t, f, deps, Options{})
+		oldest := rangeOp(&pb.RangeRequest{
+			Key: []byte("k"), RangeEnd: []byte("l"), SortTarget: pb.RangeRequest_CREATE, Limit: small,
+		})
+		resp := must(pb.NewKVClient(h.conn).Txn(h.ctx, &pb.TxnRequest{Success: []*pb.RequestOp{oldest}}))(t)
+		if got := len(resp.Responses[0].GetResponseRange().Kvs); got != small {
+			t.Errorf("got %d pairs, want %d", got, small)
 		}
 	})
 }

@@ -66,14 +66,25 @@ func RangeWithin(ctx context.Context, r Reader, req *pb.RangeRequest, maxBytes i
 	return responseOf(found), nil
 }
 
-// sampleBytes is how much of a range RangeBytes reads. The size of the rest comes from the index.
+// sampleBytes is how much of a range is read to find out its size.
 const sampleBytes = 64 << 10
 
 // RangeBytes returns an upper bound of the memory for the response to a range request. It is exact for small ones. If
 // this takes too long for mvcc.Briefly, the error is a *mvcc.TooLargeError.
 func RangeBytes(ctx context.Context, r Reader, req *pb.RangeRequest) (int64, error) {
+	return measure(ctx, r, req, true)
+}
+
+// guessBytes is RangeBytes for a read that has a limit, and can be repeated with a higher one. It extrapolates from the
+// sample, because the bound takes longer, and may be so high that a small response would be refused.
+func guessBytes(ctx context.Context, r Reader, req *pb.RangeRequest) (int64, error) {
+	return measure(ctx, r, req, len(req.RangeEnd) == 0)
+}
+
+// measure returns the size of a range, or the store's estimate; see mvcc.RangeOptions.SizeOnly.
+func measure(ctx context.Context, r Reader, req *pb.RangeRequest, sizeOnly bool) (int64, error) {
 	opt := storeOptions(req, sampleBytes)
-	opt.SizeOnly = true
+	opt.SizeOnly = sizeOnly
 	found, err := r.Range(ctx, req.Key, rangeEnd(req.RangeEnd), opt)
 	if tooLarge := new(mvcc.TooLargeError); errors.As(err, &tooLarge) && !tooLarge.Unfinished {
 		return tooLarge.Estimate, nil

@@ -208,7 +208,7 @@ func CountedReadTxn(
 func tooLargeTogether(ctx context.Context, r Reader, ops []*pb.RequestOp) error {
 	sum := int64(0)
 	for _, op := range ops {
-		bytes, err := RangeBytes(ctx, r, op.GetRequestRange())
+		bytes, err := guessBytes(ctx, r, op.GetRequestRange())
 		if err != nil {
 			return err
 		}
