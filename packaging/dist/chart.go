@@ -15,7 +15,7 @@ func (r *release) addChart() error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		text, err := fs.ReadFile(chart, name) // follows the links to the alerts and the dashboard
+		text, err := fs.ReadFile(chart, name)
 		if err != nil {
 			return err
 		}

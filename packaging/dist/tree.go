@@ -42,7 +42,10 @@ func (r *release) fill(tree string, p platform) error {
 	}
 	for _, name := range copies {
 		from := filepath.Join(r.root, name)
-		if filepath.Dir(name) != "." {
+		switch filepath.Dir(name) {
+		case "monitoring":
+			from = filepath.Join(r.root, "packaging", "kubernetes", "upkeep", name)
+		case "service":
 			from = filepath.Join(r.root, "packaging", name)
 		}
 		if texts[name], err = os.ReadFile(from); err != nil {

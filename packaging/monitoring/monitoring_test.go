@@ -35,9 +35,11 @@ type alert struct {
 	Annotations      map[string]string
 }
 
+const inChart = "../kubernetes/upkeep/monitoring/"
+
 func alerts(t *testing.T) []alert {
 	t.Helper()
-	text, err := os.ReadFile("alerts.yaml")
+	text, err := os.ReadFile(inChart + "alerts.yaml")
 	check(t, err)
 	var file struct {
 		Groups []struct {
@@ -61,7 +63,7 @@ type panel struct {
 
 func panels(t *testing.T) []panel {
 	t.Helper()
-	text, err := os.ReadFile("dashboard.json")
+	text, err := os.ReadFile(inChart + "dashboard.json")
 	check(t, err)
 	var file struct{ Panels []panel }
 	check(t, json.Unmarshal(text, &file))

@@ -7,3 +7,8 @@
 {{- define "upkeep.installedService" -}}
 {{- lookup "v1" "Service" .Release.Namespace (printf "%s-headless" (include "upkeep.fullname" .)) | toJson -}}
 {{- end -}}
+
+{{/* Not empty if an object exists already. The arguments are the root, the kind and the name. */}}
+{{- define "upkeep.exists" -}}
+{{- if lookup "v1" (index . 1) (first .).Release.Namespace (last .) }}true{{ end -}}
+{{- end -}}

@@ -9,11 +9,15 @@ a pod of its own first. There is no trial while no member is ready, because it c
 {{- $new := dict "image" (include "upkeep.image" .) "env" (include "upkeep.environment" . | fromYamlArray) -}}
 {{- $changes := ne (include "upkeep.tried" $old) (include "upkeep.tried" $new) -}}
 {{- if and $changes (eq (toString $old.name) "upkeep") (dig "status" "readyReplicas" 0 $installed) -}}
-{{- /* A Secret or a ConfigMap may come with the same upgrade, so settings that depend on one cannot be tried. */ -}}
-{{- $indirect := or $v.extraEnvVarsCM $v.extraEnvVarsSecret -}}
-{{- range $v.extraEnvVars -}}
-{{- $indirect = or $indirect .valueFrom -}}
+{{- /* The chart's own file of users changes only after the trial. */ -}}
+{{- $env := list -}}
+{{- range $new.env -}}
+{{- if ne (toString .value) "/etc/upkeep/users/users.yaml" -}}
+{{- $env = append $env . -}}
 {{- end -}}
+{{- end -}}
+{{- $files := include "upkeep.trialVolumes" . | fromJson -}}
+{{- $indirect := include "upkeep.indirect" (list . $env $files.hidden) -}}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -45,6 +49,9 @@ spec:
   {{- with ($v.affinity).nodeAffinity }}
   affinity: {nodeAffinity: {{ toJson . }}}
   {{- end }}
+  {{- if not $indirect }}
+  volumes: {{ toJson $files.volumes }}
+  {{- end }}
   containers:
     - name: upkeep
       image: {{ quote $new.image }}
@@ -56,7 +63,8 @@ spec:
         - config
         {{- include "upkeep.arguments" . | nindent 8 }}
       env:
-        {{- include "upkeep.environment" . | nindent 8 }}
+        {{- toYaml $env | nindent 8 }}
+      volumeMounts: {{ toJson $files.mounts }}
       {{- end }}
       resources:
         requests: {cpu: 100m, memory: 128Mi}

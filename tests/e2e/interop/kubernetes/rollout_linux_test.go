@@ -15,6 +15,7 @@ func (r *release) upgradeWithMistakes() {
 	w := r.write()
 	for _, values := range []string{
 		"image: {tag: unpublished}",
+		"extraEnvVars: [{name: ETCD_PEER_TRUSTED_CA_FILE, value: /missing.pem}]",
 		"extraEnvVars: [{name: ETCD_USERS_FILE, value: /users.yaml}]",
 	} {
 		if out, err := r.tryDeploy(values, "--timeout=20s"); err == nil || !strings.Contains(out, "trial-upkeep") {

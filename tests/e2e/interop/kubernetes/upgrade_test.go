@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,14 +12,15 @@ import (
 )
 
 // chartWith returns a copy of the chart that finds the given StatefulSet without an API server. Its field service
-// stands for the headless Service. The copy also renders its notes, in a ConfigMap.
+// stands for the headless Service. Secrets and ConfigMaps exist if their names begin with "existing". The copy also
+// renders its notes, in a ConfigMap.
 func chartWith(t *testing.T, installed string) string {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS(filepath.Join(proc.Root(t), chart))))
-	must(t, os.RemoveAll(filepath.Join(dir, "monitoring"))) // links to files outside of the chart
 	for name, text := range map[string]string{
 		"_lookup.tpl": fmt.Sprintf(`{{ define "upkeep.installed" }}{{ fromYaml %q | toJson }}{{ end }}
-			{{ define "upkeep.installedService" }}{{ (fromYaml %[1]q).service | default dict | toJson }}{{ end }}`,
+			{{ define "upkeep.installedService" }}{{ (fromYaml %[1]q).service | default dict | toJson }}{{ end }}
+			{{ define "upkeep.exists" }}{{ if hasPrefix "existing" (last .) }}true{{ end }}{{ end }}`,
 			installed),
 		"notes.yaml": `{kind: ConfigMap, data: {notes: ` +
 			`{{ include (print .Template.BasePath "/NOTES.txt") . | quote }} }}`,
@@ -26,6 +28,16 @@ func chartWith(t *testing.T, installed string) string {
 		must(t, os.WriteFile(filepath.Join(dir, "templates", name), []byte(text), 0o600))
 	}
 	return dir
+}
+
+// Tools such as Flux leave links out when they take a chart from a repository.
+func TestChartHasNoLinks(t *testing.T) {
+	must(t, filepath.WalkDir(filepath.Join(proc.Root(t), chart), func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type()&fs.ModeSymlink != 0 {
+			t.Errorf("%s is a symbolic link", path)
+		}
+		return err
+	}))
 }
 
 // TestUpgrades renders the chart for a StatefulSet that exists already, and for OpenShift.
@@ -41,6 +53,9 @@ func TestUpgrades(t *testing.T) {
 		closed  = "service: {metadata: {annotations: {upkeep/clients: restricted}}}"
 		serving = "{status: {readyReplicas: 2}, spec: {template: {spec: {containers: [{name: upkeep}]}}, " +
 			claims + "}}"
+		withTLS   = "auth: {client: {secureTransport: true, existingSecret: %s}}"
+		withExtra = "{extraEnvVars: [{name: %s, value: /extra/file}], extraVolumes: [{name: extra, %s}], " +
+			"extraVolumeMounts: [{name: extra, mountPath: /extra}]}"
 		adapt = "global: {compatibility: {openshift: {adaptSecurityContext: %s}}}"
 	)
 	changed := func(from, to string) string { return strings.Replace(scaled, from, to, 1) }
@@ -81,6 +96,19 @@ func TestUpgrades(t *testing.T) {
 		{why: "a trial of the settings", installed: serving, contains: "- config\n"},
 		{why: "a Secret may not exist yet", installed: serving, contains: "[--version]",
 			values: "extraEnvVars: [{name: A, valueFrom: {secretKeyRef: {name: a, key: a}}}]"},
+		{why: "the trial reads certificates", installed: serving, values: fmt.Sprintf(withTLS, "existing"),
+			contains: `volumes: [{"name":"client-tls","secret":{"secretName":"existing"}}]`},
+		{why: "certificates may not exist yet", installed: serving, values: fmt.Sprintf(withTLS, "new"),
+			contains: "[--version]"},
+		{why: "the trial reads a config file", installed: serving,
+			values:   fmt.Sprintf(withExtra, "ETCD_CONFIG_FILE", "configMap: {name: existing}"),
+			contains: `volumeMounts: [{"mountPath":"/extra","name":"extra"}]`},
+		{why: "a config file may not exist yet", installed: serving, contains: "[--version]",
+			values: fmt.Sprintf(withExtra, "ETCD_CONFIG_FILE", "configMap: {name: new}")},
+		{why: "the trial needs no WAL", installed: serving, contains: "volumes: []",
+			values: fmt.Sprintf(withExtra, "ETCD_WAL_DIR", "persistentVolumeClaim: {claimName: existing}")},
+		{why: "the users come after the trial", installed: serving, values: "auth: {rbac: {create: true}}",
+			contains: "- config\n", lacks: "        - name: UPKEEP_USERS_FILE\n          value: /"},
 		{why: "no trial delays a repair", installed: strings.Replace(serving, "2", "0", 1), lacks: "trial-upkeep"},
 
 		{why: "OpenShift assigns the IDs", installed: "{}", values: "containerSecurityContext: {runAsUser: 1001}", openshift: true, lacks: "1001"},
