@@ -86,6 +86,7 @@ func (s *Server) maintained() executor.Member {
 		Outdated:      s.selfCheck.Outdated,
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
+		Files: s.files,
 		Observer: executor.Observer{
 			Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied,
 		},

@@ -50,6 +50,7 @@ func (s *Server) observeLevels() {
 
 		ExpiringCertificates:   func() int64 { return int64(len(s.expiry.Warnings())) },
 		CertificateSecondsLeft: s.expiry.SecondsLeft,
+		InvalidFiles:           func() int64 { return int64(len(s.files.Problems())) },
 
 		ClientConnections:        s.listeners.Clients.Open,
 		MaxClientConnections:     s.listeners.Clients.Max,

@@ -24,6 +24,7 @@ func (s *Server) startLoops() {
 		func(ctx context.Context) { s.space.WatchDisk(ctx, s.executor.SparesDisk, s.leadership.HandOver) },
 		s.memory.Follow, s.snapFiles.Purge, failures.WatchNode, failures.WatchBackend,
 		s.logStall().Report, func(ctx context.Context) { s.commitStall().Report(ctx, s.logger) }, s.expiry.Watch,
+		s.files.Watch,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 		func(ctx context.Context) { s.selfCheck.WatchStart(ctx, s.joining.Survey) },
@@ -115,6 +116,10 @@ func (s *Server) keepUsers(ctx context.Context, restarted bool) bool {
 		Dir: s.dir.Snap, Files: s.disk.Files(), Restarted: restarted, Logger: s.logger,
 	}
 	ready := make(chan struct{})
-	s.life.Background.Go(func() { keeper.Run(ctx, ready) })
+	s.life.Background.Go(func() {
+		if err := keeper.Run(ctx, ready); err != nil {
+			s.life.Fail(err)
+		}
+	})
 	return routine.Await(ctx, ready) == nil
 }

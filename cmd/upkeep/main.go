@@ -155,15 +155,18 @@ func (p program) run(args, environ []string) int {
 	}
 }
 
-// explainConfig prints the effective settings and their sources. It does not start the member.
+// explainConfig prints the effective settings and their sources, and checks the files that they name. It does not
+// start the member.
 func (p program) explainConfig(args, environ []string) int {
-	warnings, err := config.Explain(p.stdout, args, environ)
+	cfg, err := config.Explain(p.stdout, args, environ)
+	if err == nil {
+		p.warn(cfg.Warnings)
+		err = server.CheckFiles(cfg)
+	}
 	if err != nil {
 		p.explain(err)
-		return config.ExitCode(err)
 	}
-	p.warn(warnings)
-	return 0
+	return config.ExitCode(err)
 }
 
 func (p program) warn(warnings []config.Warning) {

@@ -1,6 +1,9 @@
-// Package textfile reads the files that people write: the config file, the users file with its passwords, the list of
-// machines, and labs. They are in UTF-8, or in UTF-16 with a byte order mark, and their lines end with LF or CRLF. The
-// package guesses and repairs nothing: it refuses a file that could be misread.
+// Package textfile reads the files that people write or copy: the config file, the users file with its passwords, the
+// list of machines, tokens, certificates, and labs. They are in UTF-8, or in UTF-16 with a byte order mark, and their
+// lines end with LF or CRLF. The package guesses and repairs nothing: it refuses a file that could be misread.
+//
+// [Read] returns the bytes of a file. [Decode] turns them into text, and [ToUTF8] does the same for a file that may
+// also be binary. [Watched] is for files that are read again.
 //
 // An error about the content starts with the number of the line. The caller adds the name of the file.
 package textfile
@@ -15,18 +18,18 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// decode removes a byte order mark, and converts UTF-16 if the mark says so. Invalid UTF-16 becomes U+FFFD. Other
-// content remains as it is, so UTF-16 without a mark keeps its zero bytes.
-func decode(content []byte) string {
+// ToUTF8 removes a byte order mark, and converts UTF-16 if the mark says so. Invalid UTF-16 becomes U+FFFD. Other
+// content remains as it is, such as random bytes, DER, or UTF-16 without a mark.
+func ToUTF8(content []byte) []byte {
 	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // it replaces instead of failing
-	return string(text)
+	return text
 }
 
 var errEncoding = errors.New("the text is neither UTF-8 nor valid UTF-16 with a byte order mark: save it as UTF-8")
 
 // Decode returns the text in the content of a file.
 func Decode(content []byte) (string, error) {
-	text, isUTF8 := decode(content), utf8.Valid(content)
+	text, isUTF8 := string(ToUTF8(content)), utf8.Valid(content)
 	for i, line := range Lines(text) {
 		switch {
 		case strings.Contains(line, "\x00"), !isUTF8 && strings.ContainsRune(line, utf8.RuneError):
@@ -49,7 +52,7 @@ func Lines(text string) (lines []string) {
 // Password returns the content of a file without the line break at its end. Unlike Decode, it keeps bytes that are not
 // UTF-8, because a password may be random bytes.
 func Password(content []byte) (string, error) {
-	password := strings.TrimRight(decode(content), "\r\n")
+	password := strings.TrimRight(string(ToUTF8(content)), "\r\n")
 	return password, CheckPassword(password)
 }
 

@@ -35,3 +35,30 @@ func TestFileOfMachines(t *testing.T) {
 		}
 	}
 }
+
+func TestLastValidListOfMachines(t *testing.T) {
+	path := filepath.ToSlash(filepath.Join(t.TempDir(), "machines"))
+	cfg := &Config{Join: []string{path}}
+	cfg.KeepMachines()
+	for _, step := range []struct {
+		content, want string
+		isValid       bool
+	}{
+		{"m1|m2", "", false},
+		{"m1", "m1:2380", true},
+		{"m1\nm2 # B\xfcro", "m1:2380", false},
+		{"", "m1:2380", false},
+		{"m2", "m2:2380", true},
+	} {
+		if err := os.WriteFile(path, []byte(step.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		machines, err := cfg.Machines()
+		if strings.Join(machines, " ") != step.want || (err == nil) != (step.want != "") {
+			t.Errorf("%q: %q, %v, want %q", step.content, machines, err, step.want)
+		}
+		if err := cfg.CheckMachines(); (err == nil) != step.isValid {
+			t.Errorf("%q: the check returns %v", step.content, err)
+		}
+	}
+}

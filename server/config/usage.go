@@ -21,8 +21,8 @@ const usageHead = `Usage:
 
   upkeep config [flags]
     Print the effective settings for these flags, the environment or the config
-    file, with the source of each. This starts no member. The output is a valid
-    config file.
+    file, with the source of each. The output is a valid config file. This also
+    checks the files that the settings name, and starts no member.
 
   upkeep version
     Print the version, as upkeep --version does.

@@ -109,18 +109,25 @@ func TestUsersHistoryIsLimited(t *testing.T) {
 	})
 }
 
-// The flag is added to a running cluster.
+// The flag is added to a running cluster. The member must not serve without passwords.
 func TestFirstUsersFileHasATypo(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := withUsers{Cluster: cluster.Start(t), t: t, dir: t.TempDir()}
 		c.write("root", "admin", "m0")
 		c.write("users", "root: {pasword-file: root}", "m0")
 		m := c.Member(0)
+		m.Stop()
 		m.Reconfigure(func(cfg *config.Config) { cfg.UsersFile, cfg.BcryptCost = filepath.Join(c.dir, "m0", "users"), 4 })
-		_, err := m.Client().Do(ctx, getCart)
-		must(t, err)
+		m.Run()
+		c.Wait("the end of the member", func() bool { return m.Ended() != nil })
+		if err := m.Ended(); !strings.Contains(err.Error(), `unknown field "pasword-file"`) {
+			t.Errorf("the member has ended with %v", err)
+		}
 
 		c.write("users", onlyRoot, "m0")
+		m.Stop()
+		m.Run()
+		m.AwaitReady()
 		c.expect("", "", getCart, rpctypes.ErrUserEmpty)
 	})
 }

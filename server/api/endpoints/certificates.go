@@ -100,6 +100,16 @@ func (c *Certificates) InUse() (used []tlsconfig.UsedCertificate) {
 	return used
 }
 
+// CheckFiles returns an error for each file that has become invalid.
+func (c *Certificates) CheckFiles() (errs []error) {
+	for _, ring := range []*tlsconfig.Keyring{c.client, c.peer} {
+		if ring != nil {
+			errs = append(errs, ring.CheckFiles()...)
+		}
+	}
+	return errs
+}
+
 // serverName returns the name that the certificate of a server must contain. This is the host in its URL or, for a Unix socket, the name of
 // the file. etcd's client uses the same rule.
 func serverName(u *url.URL) string {

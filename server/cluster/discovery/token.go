@@ -116,7 +116,7 @@ func (s *Service) tls() (*tls.Config, error) {
 			return nil, fmt.Errorf("--discovery-cacert: %w", err)
 		}
 		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(text) {
+		if !cfg.RootCAs.AppendCertsFromPEM(textfile.ToUTF8(text)) {
 			return nil, fmt.Errorf("--discovery-cacert %q contains no certificate in PEM format", s.TrustedCAFile)
 		}
 	}
@@ -273,5 +273,5 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(cert, key)
+	return tls.X509KeyPair(textfile.ToUTF8(cert), textfile.ToUTF8(key))
 }

@@ -238,6 +238,10 @@ func (m *Member) unlisted(host string, peerURLs []string) error {
 	if !m.Settings.Joins() {
 		return fmt.Errorf("%s is not a machine of this cluster: to admit it, run %s on a member", host, add)
 	}
+	if m.Settings.CheckMachines() != nil { // its text is not for strangers
+		return fmt.Errorf("%s cannot be admitted while the file in the --join of %s is invalid: correct it; the log "+
+			"of that member names the mistake", host, m.Settings.Name)
+	}
 	return fmt.Errorf("%s is not in the --join of this cluster: to admit it, run %s on a member, or start all "+
 		"machines with the same --join-token-file", host, add)
 }

@@ -26,7 +26,7 @@ func ReadSecret(path string) (Secret, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--join-token-file: %w", err)
 	}
-	text = bytes.TrimSpace(text)
+	text = bytes.TrimSpace(textfile.ToUTF8(text))
 	if len(text) < leastSecretBytes {
 		return nil, fmt.Errorf("--join-token-file %s: the secret has %d characters, and needs at least %d; create one with "+
 			"`openssl rand -hex 32`, and copy the file to all machines", path, len(text), leastSecretBytes)

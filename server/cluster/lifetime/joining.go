@@ -21,6 +21,7 @@ func (s *Starter) startJoined(ctx context.Context) error {
 	cfg := new(*s.Config)
 	s.Config = cfg
 	cfg.RebuildFromPeers = true
+	cfg.KeepMachines()
 	if cfg.JoinStatefulSet != "" {
 		set, stop, err := statefulset.ListMachines(ctx, cfg, s.Dial, s.Logger)
 		if err != nil {

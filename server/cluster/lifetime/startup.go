@@ -65,7 +65,8 @@ func (s *Starter) start(ctx context.Context) error {
 		return err
 	}
 	warnOfLoneWAL(cfg, s.Logger)
-	// A member with data starts despite a mistake in the file. Otherwise, one mistake that nobody has noticed could stop all members later.
+	// A member with data starts despite a mistake in the file, if authentication is enabled; see usersfile.Keeper.
+	// Otherwise, one mistake that nobody has noticed could stop all members later.
 	if started, _ := boot.NewDir(cfg).Started(); cfg.UsersFile != "" && !started { // the start reports an error of the directory
 		if _, err := usersfile.Read(cfg.UsersFile); err != nil {
 			return err

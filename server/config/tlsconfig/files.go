@@ -1,80 +1,32 @@
 package tlsconfig
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 
 	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
-// watched is the parsed value of one or more files. The files are read each time the value is used, so that changes take effect
-// immediately. They are parsed again only if their contents have changed.
-type watched[T any] struct {
-	paths []string
-	parse func(contents [][]byte) (T, error)
-
-	mu struct {
-		sync.Mutex
-		contents [][]byte
-		value    T
-		loaded   bool // whether any load has succeeded; contents and value are from the latest one that did
-	}
-}
-
-// load reads the files, and returns their current value.
-func (w *watched[T]) load() (T, error) {
-	var none T
-	contents := make([][]byte, len(w.paths))
-	for i, path := range w.paths {
-		var err error
-		if contents[i], err = textfile.Read(path, textfile.Certificates); err != nil {
-			return none, err
-		}
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.mu.loaded && slices.EqualFunc(contents, w.mu.contents, bytes.Equal) {
-		return w.mu.value, nil
-	}
-	value, err := w.parse(contents)
-	if err != nil {
-		return none, err
-	}
-	w.mu.contents, w.mu.value, w.mu.loaded = contents, value, true
-	return value, nil
-}
-
-// last returns the value of the last successful load.
-func (w *watched[T]) last() (T, bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mu.value, w.mu.loaded
-}
-
-// lastValid reads the files, and returns the value of the last successful load, which must exist.
-func (w *watched[T]) lastValid() T {
-	_, _ = w.load()
-	value, _ := w.last()
-	return value
+// watch returns the value of some files. They are read each time the value is used, so that changes take effect
+// immediately.
+func watch[T any](parse func(contents [][]byte) (T, error), paths ...string) *textfile.Watched[T] {
+	return &textfile.Watched[T]{Paths: paths, Limit: textfile.Certificates, Parse: parse}
 }
 
 // pair is a certificate and its key.
-type pair = watched[*tls.Certificate]
+type pair = textfile.Watched[*tls.Certificate]
 
 func newPair(certFile, keyFile string) *pair {
-	return &pair{paths: []string{certFile, keyFile}, parse: func(contents [][]byte) (*tls.Certificate, error) {
-		cert, err := tls.X509KeyPair(contents[0], contents[1])
+	return watch(func(contents [][]byte) (*tls.Certificate, error) {
+		cert, err := tls.X509KeyPair(textfile.ToUTF8(contents[0]), textfile.ToUTF8(contents[1]))
 		if err != nil {
 			return nil, fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
 		}
 		return &cert, nil
-	}}
+	}, certFile, keyFile)
 }
 
 // authorities are the CA certificates of a file.
@@ -83,10 +35,10 @@ type authorities struct {
 	list []*x509.Certificate // not empty
 }
 
-func newAuthorities(path string) *watched[*authorities] {
-	return &watched[*authorities]{paths: []string{path}, parse: func(contents [][]byte) (*authorities, error) {
+func newAuthorities(path string) *textfile.Watched[*authorities] {
+	return watch(func(contents [][]byte) (*authorities, error) {
 		found := &authorities{pool: x509.NewCertPool()}
-		for rest := contents[0]; ; {
+		for rest := textfile.ToUTF8(contents[0]); ; {
 			var block *pem.Block
 			if block, rest = pem.Decode(rest); block == nil {
 				break
@@ -105,7 +57,7 @@ func newAuthorities(path string) *watched[*authorities] {
 			return nil, fmt.Errorf("%s contains no certificate in PEM format", path)
 		}
 		return found, nil
-	}}
+	}, path)
 }
 
 // errNoPair is returned by handshakes if no certificate is configured.

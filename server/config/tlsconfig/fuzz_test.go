@@ -31,14 +31,14 @@ func FuzzFiles(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, content []byte) {
-		if pool, err := newAuthorities("a").parse([][]byte{content}); err == nil && pool == nil {
+		if pool, err := newAuthorities("a").Parse([][]byte{content}); err == nil && pool == nil {
 			t.Error("parsing CA certificates returned neither a pool nor an error")
 		}
-		if list, err := newRevocations("a").parse([][]byte{content}); err == nil {
+		if list, err := newRevocations("a").Parse([][]byte{content}); err == nil {
 			_ = list.check(nil)
 			_ = list.check([]*x509.Certificate{own.Cert, ca.Cert})
 		}
-		if cert, err := newPair("a", "b").parse([][]byte{content, key}); err == nil && cert.Leaf == nil {
+		if cert, err := newPair("a", "b").Parse([][]byte{content, key}); err == nil && cert.Leaf == nil {
 			t.Error("a pair has no certificate")
 		}
 		if cert, err := tls.X509KeyPair(content, content); err == nil && cert.PrivateKey == nil {

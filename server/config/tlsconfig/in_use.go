@@ -20,15 +20,17 @@ func (r *Keyring) InUse() (used []UsedCertificate) {
 		if p == nil {
 			continue
 		}
-		var issuer []byte // of the last certificate in the chain
-		for _, der := range p.lastValid().Certificate {
+		var issuer []byte         // of the last certificate in the chain
+		chain, _ := p.LastValid() // Open has loaded all files
+		for _, der := range chain.Certificate {
 			if cert, err := x509.ParseCertificate(der); err == nil { // handshakes report the error
-				used = append(used, UsedCertificate{cert, p.paths[0], p == r.own && r.settings.SelfSigned()})
+				used = append(used, UsedCertificate{cert, p.Paths[0], p == r.own && r.settings.SelfSigned()})
 				issuer = cert.RawIssuer
 			}
 		}
 		if a := r.authorities; a != nil {
-			used = append(used, UsedCertificate{Certificate: a.lastValid().needed(issuer), File: a.paths[0]})
+			trusted, _ := a.LastValid()
+			used = append(used, UsedCertificate{Certificate: trusted.needed(issuer), File: a.Paths[0]})
 		}
 	}
 	return used

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // errNotAllowed is returned for certificates whose names are not allowed. The text is etcd's.
@@ -26,8 +28,8 @@ type Keyring struct {
 	// own is the certificate for accepted connections, and outgoing the one for connections that this member opens. Both may be nil, or
 	// identical.
 	own, outgoing *pair
-	authorities   *watched[*authorities] // CA certificates; nil means those of the machine
-	revoked       *watched[revoked]      // nil if there is no revocation list
+	authorities   *textfile.Watched[*authorities] // CA certificates; nil means those of the machine
+	revoked       *textfile.Watched[revoked]      // nil if there is no revocation list
 }
 
 // Open returns a Keyring. It reads the files of s once, so that a missing or invalid file is detected at the start. The error then names
@@ -37,29 +39,55 @@ func Open(k Kind, s Settings, p Protocol, logger *zap.Logger) (*Keyring, error) 
 	if s.HasPair() {
 		r.own = newPair(s.CertFile, s.KeyFile)
 		r.outgoing = r.own
-		if _, err := r.own.load(); err != nil {
+		if _, err := r.own.Load(); err != nil {
 			return nil, fmt.Errorf("%s and %s: %w", k.flag("cert-file"), k.flag("key-file"), err)
 		}
 	}
 	if s.ClientCertFile != "" {
 		r.outgoing = newPair(s.ClientCertFile, s.ClientKeyFile)
-		if _, err := r.outgoing.load(); err != nil {
+		if _, err := r.outgoing.Load(); err != nil {
 			return nil, fmt.Errorf("%s and %s: %w", k.flag("client-cert-file"), k.flag("client-key-file"), err)
 		}
 	}
 	if s.TrustedCAFile != "" && !s.SelfSigned() {
 		r.authorities = newAuthorities(s.TrustedCAFile)
-		if _, err := r.authorities.load(); err != nil {
+		if _, err := r.authorities.Load(); err != nil {
 			return nil, fmt.Errorf("%s: %w", k.flag("trusted-ca-file"), err)
 		}
 	}
 	if s.CRLFile != "" {
 		r.revoked = newRevocations(s.CRLFile)
-		if _, err := r.revoked.load(); err != nil {
+		if _, err := r.revoked.Load(); err != nil {
 			return nil, fmt.Errorf("%s: %w", k.flag("crl-file"), err)
 		}
 	}
 	return r, nil
+}
+
+// CheckFiles reads the files again, and returns an error for each that has become invalid.
+func (r *Keyring) CheckFiles() (errs []error) {
+	note := func(flag string, err error) {
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", r.kind.flag(flag), err))
+		}
+	}
+	if r.own != nil {
+		_, err := r.own.Load()
+		note("cert-file", err)
+	}
+	if r.outgoing != r.own {
+		_, err := r.outgoing.Load()
+		note("client-cert-file", err)
+	}
+	if r.authorities != nil {
+		_, err := r.authorities.Load()
+		note("trusted-ca-file", err)
+	}
+	if r.revoked != nil {
+		_, err := r.revoked.Load()
+		note("crl-file", err)
+	}
+	return errs
 }
 
 // current returns the certificate and key in the files. If they are invalid, for example because only one of the two files has been
@@ -68,13 +96,13 @@ func (r *Keyring) current(p *pair) (*tls.Certificate, error) {
 	if p == nil {
 		return nil, errNoPair
 	}
-	cert, err := p.load()
+	cert, err := p.Load()
 	if err == nil {
 		return cert, nil
 	}
-	if cert, ok := p.last(); ok {
+	if cert, ok := p.Last(); ok {
 		r.logger.Warn("the certificate files are invalid; the previous certificate stays in use",
-			zap.Strings("files", p.paths), zap.Error(err))
+			zap.Strings("files", p.Paths), zap.Error(err))
 		return cert, nil
 	}
 	return nil, err
@@ -144,7 +172,7 @@ func (r *Keyring) pool() (*x509.CertPool, error) {
 	if r.authorities == nil {
 		return nil, nil
 	}
-	trusted, err := r.authorities.load()
+	trusted, err := r.authorities.Load()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.kind.flag("trusted-ca-file"), err)
 	}
@@ -168,7 +196,7 @@ func (r *Keyring) checkRevoked(state tls.ConnectionState) error {
 	if r.revoked == nil {
 		return nil
 	}
-	lists, err := r.revoked.load()
+	lists, err := r.revoked.Load()
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.kind.flag("crl-file"), err)
 	}

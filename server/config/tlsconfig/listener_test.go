@@ -186,7 +186,7 @@ func TestSelfSign(t *testing.T) {
 		if !s.SelfSigned() || !s.Serves() || s.RequiresClientCert() {
 			t.Errorf("%+v", s)
 		}
-		pair, err := newPair(s.CertFile, s.KeyFile).load()
+		pair, err := newPair(s.CertFile, s.KeyFile).Load()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,14 +6,16 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // revoked has the serial numbers of revoked certificates, in hexadecimal, by the name of the authority.
 type revoked map[string]map[string]bool
 
-func newRevocations(path string) *watched[revoked] {
-	return &watched[revoked]{paths: []string{path}, parse: func(contents [][]byte) (revoked, error) {
-		lists, err := parseLists(contents[0])
+func newRevocations(path string) *textfile.Watched[revoked] {
+	return watch(func(contents [][]byte) (revoked, error) {
+		lists, err := parseLists(textfile.ToUTF8(contents[0]))
 		if err != nil {
 			return nil, fmt.Errorf("%s: revocation list %d: %w", path, len(lists)+1, err)
 		}
@@ -28,7 +30,7 @@ func newRevocations(path string) *watched[revoked] {
 			}
 		}
 		return all, nil
-	}}
+	}, path)
 }
 
 // parseLists parses one or more revocation lists, each in PEM or DER. After an error, it returns the lists before it.

@@ -27,7 +27,7 @@ func TestSeveralRevocationLists(t *testing.T) {
 	}
 	pem1, pem2 := list(old, "l.pem", anna), list(next, "l.pem", ben)
 	der1, der2 := list(old, "l.der", anna), list(next, "l.der", ben)
-	parse := func(content string) (revoked, error) { return newRevocations("lists").parse([][]byte{[]byte(content)}) }
+	parse := func(content string) (revoked, error) { return newRevocations("lists").Parse([][]byte{[]byte(content)}) }
 	twin := *ben.Cert // has the same serial number from the other authority
 	twin.Issuer = anna.Cert.Issuer
 	for name, content := range map[string]string{

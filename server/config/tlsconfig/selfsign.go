@@ -38,7 +38,7 @@ func SelfSign(s Settings, dir string, hosts []string, years uint) (Settings, err
 
 // usable reports whether the certificate and the key match, and the certificate is currently valid.
 func usable(certFile, keyFile string) bool {
-	cert, err := newPair(certFile, keyFile).load()
+	cert, err := newPair(certFile, keyFile).Load()
 	now := time.Now()
 	return err == nil && cert.Leaf != nil && now.After(cert.Leaf.NotBefore) && now.Before(cert.Leaf.NotAfter)
 }

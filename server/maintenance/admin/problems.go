@@ -127,6 +127,7 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 	found = append(found, roomProblems(members)...)
 	for _, f := range members {
 		found = append(found, warnings(f.ExpiringCertificates...)...)
+		found = append(found, warnings(f.InvalidFiles...)...)
 	}
 	found = append(found, warnings(refusedClients(members))...)
 	for _, w := range maintenance.WrongClocks(members) {

@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/cluster/peers"
 	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
 	"github.com/upkeep-kv/upkeep/server/cluster/reconfig"
@@ -86,6 +87,8 @@ type Member struct {
 	LogStalledFor func() time.Duration
 	// Expiring returns the warnings about certificates that expire. It may be nil.
 	Expiring func() []string
+	// Files knows which files are invalid. It may be nil.
+	Files *lifetime.Files
 	// Guard knows which clients and peers are refused. It may be nil.
 	Guard *perimeter.Guard
 	// LogSync returns how long the recent syncs of the log have taken.

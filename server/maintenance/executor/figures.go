@@ -45,6 +45,7 @@ type memberFigures struct {
 	healer *repair.Healer
 
 	expiring func() []string  // see Member.Expiring
+	files    *lifetime.Files  // may be nil
 	guard    *perimeter.Guard // may be nil
 
 	// The space of the member.
@@ -124,6 +125,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Debt = paced.Debt
 	f.AllowedDebt = paced.AllowedDebt
 	f.CompactionWaits = m.state.Store.CompactionWaits()
+	if m.files != nil {
+		f.InvalidFiles = m.files.Problems()
+	}
 	if m.expiring != nil {
 		f.ExpiringCertificates = m.expiring()
 	}

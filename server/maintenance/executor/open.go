@@ -62,6 +62,7 @@ func (m *Executor) openFigures() {
 		limit: of.Limit, space: of.Space, safety: of.Safety, account: m.Account,
 		writesWait: of.WritesWait, logStall: of.LogStall, expiring: of.Expiring,
 		guard:      of.Guard,
+		files:      of.Files,
 		stalledFor: of.LogStalledFor,
 		logSync:    of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
 		settings: of.Settings, writeRate: of.WriteRate,

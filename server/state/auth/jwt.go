@@ -158,7 +158,7 @@ func (s *signedTokens) readKeys(t Tokens) error {
 		if fips140.Enforced() && len(private) < leastFIPSBytes {
 			return fmt.Errorf("priv-key has %d bytes, and GODEBUG=fips140=only requires at least %d", len(private), leastFIPSBytes)
 		}
-		s.private, s.public = private, private
+		s.private, s.public = private, private // every byte counts, because etcd signs with the same file
 		return nil
 	}
 	public, err := readKey("pub-key", t.PublicKey)
@@ -169,14 +169,14 @@ func (s *signedTokens) readKeys(t Tokens) error {
 		return fmt.Errorf("%s needs priv-key, or pub-key if this member only verifies tokens", t.Method)
 	}
 	if private != nil {
-		key, err := parsePrivate(s.method, private)
+		key, err := parsePrivate(s.method, textfile.ToUTF8(private))
 		if err != nil {
 			return fmt.Errorf("priv-key=%s is not a private key for %s: %w", t.PrivateKey, t.Method, err)
 		}
 		s.private, s.public = key, key.Public()
 	}
 	if public != nil {
-		if s.public, err = parsePublic(s.method, public); err != nil {
+		if s.public, err = parsePublic(s.method, textfile.ToUTF8(public)); err != nil {
 			return fmt.Errorf("pub-key=%s is not a public key for %s: %w", t.PublicKey, t.Method, err)
 		}
 	}

@@ -51,26 +51,31 @@ type Keeper struct {
 	Logger    *zap.Logger
 }
 
-// Run applies the file whenever it has changed, until ctx ends. It closes ready when the member may serve clients, which is normally
-// when authentication is enabled and the file is applied. If the file cannot be applied, authentication alone is enough. A restarted
-// member whose file is unusable serves even without authentication, as it did before the restart.
-func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
+// Run applies the file whenever it has changed, until ctx ends. It closes ready when the member may serve clients,
+// which is normally when authentication is enabled and the file is applied. If the file cannot be applied,
+// authentication alone is enough. A restarted member whose file is outdated serves even without authentication, which
+// an operator has then disabled.
+//
+// Run returns an error if the member must not start: its file cannot be read, and it would serve without passwords.
+func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) error {
 	var handled Users // the version of the file that was applied, or found to be outdated
 	var seen Users    // the version that was read last
 	mark := k.readMark()
 	for failures := 0; ; {
 		users, err := Read(k.Path)
-		unusable := err != nil
 		if err == nil {
 			k.warnOfSpace(users, seen)
 			seen = users
+		} else if ready != nil && k.isDisabled(ctx) {
+			return fmt.Errorf("%w; correct it, because the cluster would serve clients without passwords", err)
 		}
 		if err == nil && !users.equal(handled) {
 			handled, err = nil, k.apply(ctx, users, &mark) // after an error, the cluster matches neither version of the file
 		}
-		if errors.Is(err, errOutdated) {
+		outdated := errors.Is(err, errOutdated)
+		if outdated {
 			k.Logger.Warn("ignored --users-file; copy the current file and passwords to this machine", zap.String("path", k.Path), zap.Error(err))
-			unusable, err = true, nil
+			err = nil
 		}
 		pause := readInterval
 		if err == nil {
@@ -82,7 +87,7 @@ func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 		} else if failures == quietAttempts && ctx.Err() == nil {
 			k.Logger.Warn("cannot apply --users-file; retrying", zap.Error(err))
 		}
-		if ready != nil && pause == readInterval && (k.Auth.Enabled() || unusable && k.Restarted) {
+		if ready != nil && pause == readInterval && (k.Auth.Enabled() || (outdated && k.Restarted)) {
 			if !k.Auth.Enabled() {
 				k.Logger.Error("authentication stays disabled until --users-file is corrected", zap.String("path", k.Path))
 			}
@@ -90,9 +95,14 @@ func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 			ready = nil
 		}
 		if routine.Sleep(ctx, pause) != nil {
-			return
+			return nil
 		}
 	}
+}
+
+// isDisabled reports whether authentication is certainly disabled. Another member may just have enabled it.
+func (k Keeper) isDisabled(ctx context.Context) bool {
+	return !k.Auth.Enabled() && k.CatchUp(ctx) == nil && !k.Auth.Enabled()
 }
 
 // warnOfSpace warns of new passwords with stray white space. They stay as they are, because clients may rely on them.
