@@ -163,7 +163,8 @@ func (d *dataDir) isDeleted() bool {
 func (d *dataDir) keepOwner() {
 	paths, _ := memberDirs(d.path) // best effort, like the change itself
 	for _, pattern := range []string{
-		"tls", nextDir, previousDir, project.LayoutFile, logName + "*", engine.RescuedFiles, engine.KeptDir, ".gitignore",
+		"tls", nextDir, previousDir, project.LayoutFile, logName + "*",
+		engine.RescuedFiles, engine.KeptDir, ".gitignore",
 	} {
 		found, _ := vfs.Find(d.path, pattern)
 		paths = append(paths, found...)

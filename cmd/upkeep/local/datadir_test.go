@@ -55,7 +55,8 @@ func TestDataDir(t *testing.T) {
 	defer d.close()
 	check(t, d.removeMembers())
 	hasFiles(t, dir, map[string]string{
-		"m1/x": "", "m4/x": "", project.ControlFile: "", "kept/x": "kept/x", "mine/x": "mine/x", ".gitignore": ".gitignore",
+		"m1/x": "", "m4/x": "", project.ControlFile: "",
+		"kept/x": "kept/x", "mine/x": "mine/x", ".gitignore": ".gitignore",
 	})
 	for _, foreign := range []string{"notes.txt", ".git/HEAD"} {
 		dir := t.TempDir()

@@ -166,7 +166,8 @@ func listenAsEtcd(ctx context.Context, urls []url.URL) (listeners []net.Listener
 			listen, network = net.Listen, "unix"
 		} else if u.Port() == strconv.Itoa(localcluster.DefaultPort) {
 			search := remote{url: os.Getenv(controlVariable)}
-			_ = search.call(ctx, http.MethodPost, "/local/vacate", fleet.Login{}, &reply{}) // after an error, the port is reported as in use
+			// After an error, the port is reported as in use.
+			_ = search.call(ctx, http.MethodPost, "/local/vacate", fleet.Login{}, &reply{})
 		}
 		l, err := listen(network, address)
 		if err != nil {

@@ -128,8 +128,8 @@ func Flags() (*flag.FlagSet, string) {
 func defaultOptions() *options {
 	return &options{
 		Plan:  localcluster.Plan{Members: 3, BasePort: localcluster.DefaultPort, Dir: project.DataDir},
-		shell: defaultShell, color: "auto", speed: 1, seed: 1, faults: faults.Schedulable, instances: 1, given: map[string]bool{},
-		patience: slowStart,
+		shell: defaultShell, color: "auto", speed: 1, seed: 1, faults: faults.Schedulable, instances: 1,
+		given: map[string]bool{}, patience: slowStart,
 	}
 }
 
