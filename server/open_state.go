@@ -44,6 +44,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 			// These functions are called only while a request is served, so s.node is already set.
 			Applied: func() uint64 { return s.node.AppliedIndex() },
 			CatchUp: s.catchUpWithToken,
+			Lineage: func() uint64 { return s.selfCheck.Lineage() },
 			Logger:  s.logger,
 		},
 		Watches: s.watches(),

@@ -109,6 +109,18 @@ func (c callers) requireRoot(ctx context.Context) error {
 	return a.root()
 }
 
+// requireCurrentRoot is requireRoot for a change of the users or the members, which could give access to others. The
+// change may reach the log long after a member that lags has accepted it, so this member catches up first.
+func (c callers) requireCurrentRoot(ctx context.Context, store KV) error {
+	if !c.auth.Enabled() {
+		return nil
+	}
+	if err := store.LinearizableRead(ctx); err != nil {
+		return err
+	}
+	return c.requireRoot(ctx)
+}
+
 // root returns an error unless the caller has the role root.
 func (a access) root() error {
 	if a.auth == nil {

@@ -19,7 +19,7 @@ func (s *clusterService) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) 
 	if err != nil {
 		return nil, membership.ErrInvalidURLs
 	}
-	if err := s.requireRoot(ctx); err != nil {
+	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
 		return nil, err
 	}
 	added, members, err := s.Cluster.Add(ctx, urls, r.IsLearner)
@@ -30,7 +30,7 @@ func (s *clusterService) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) 
 }
 
 func (s *clusterService) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
-	if err := s.requireRoot(ctx); err != nil {
+	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
 		return nil, err
 	}
 	members, err := s.Cluster.Remove(ctx, r.ID)
@@ -42,7 +42,7 @@ func (s *clusterService) MemberRemove(ctx context.Context, r *pb.MemberRemoveReq
 
 // MemberUpdate accepts all URLs without validating them, as etcd does.
 func (s *clusterService) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
-	if err := s.requireRoot(ctx); err != nil {
+	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
 		return nil, err
 	}
 	members, err := s.Cluster.Update(ctx, r.ID, r.PeerURLs)
@@ -55,7 +55,7 @@ func (s *clusterService) MemberUpdate(ctx context.Context, r *pb.MemberUpdateReq
 func (s *clusterService) MemberPromote(
 	ctx context.Context, r *pb.MemberPromoteRequest,
 ) (*pb.MemberPromoteResponse, error) {
-	if err := s.requireRoot(ctx); err != nil {
+	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
 		return nil, err
 	}
 	members, err := s.Cluster.Promote(ctx, r.ID)

@@ -20,6 +20,7 @@ import (
 //	complete   set the remaining fields in the header of the response
 type clientLog struct {
 	log     Proposer
+	store   KV
 	limits  *limits.Limits
 	writers *writers.Table
 	callers callers
@@ -28,6 +29,11 @@ type clientLog struct {
 
 // Propose implements Proposer.
 func (l clientLog) Propose(ctx context.Context, r *pb.InternalRaftRequest) (any, error) {
+	if apply.NeedsRoot(r) {
+		if err := l.callers.requireCurrentRoot(ctx, l.store); err != nil {
+			return nil, err
+		}
+	}
 	done, err := l.admit(ctx, r)
 	if err != nil {
 		return nil, err

@@ -72,7 +72,10 @@ func newService(deps Deps, opts Options) service {
 		deps.Auth = openToAll{}
 	}
 	who := callers{auth: deps.Auth, certificates: opts.CertificateUsers}
-	log := clientLog{log: deps.Proposer, limits: deps.Limits, writers: deps.Writers, callers: who, headers: deps.Headers}
+	log := clientLog{
+		log: deps.Proposer, store: deps.KV, limits: deps.Limits, writers: deps.Writers, callers: who,
+		headers: deps.Headers,
+	}
 	deps.Proposer = log
 	s := service{Deps: deps, callers: who, log: log, opts: opts, codec: newCodec(deps.Observer)}
 	s.codec.limits = shape.ForRequests(opts.MaxTxnOps)

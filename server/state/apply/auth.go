@@ -20,8 +20,8 @@ func caller(r *pb.InternalRaftRequest) auth.Identity {
 	return auth.Identity{Username: r.Header.GetUsername(), Revision: r.Header.GetAuthRevision()}
 }
 
-// needsRoot reports whether r requires the role root.
-func needsRoot(r *pb.InternalRaftRequest) bool {
+// NeedsRoot reports whether r requires the role root.
+func NeedsRoot(r *pb.InternalRaftRequest) bool {
 	return r.AuthEnable != nil || r.AuthDisable != nil || r.AuthUserAdd != nil || r.AuthUserDelete != nil ||
 		r.AuthUserChangePassword != nil || r.AuthUserGrantRole != nil || r.AuthUserRevokeRole != nil ||
 		r.AuthUserList != nil || r.AuthRoleList != nil || r.AuthRoleAdd != nil || r.AuthRoleDelete != nil ||

@@ -186,7 +186,7 @@ func (m *Machine) mayRefuse(e raftnode.Entry, err error) bool {
 // command applies one command, unless missing permissions or alarms forbid it.
 func (m *Machine) command(batch *backend.Batch, e raftnode.Entry, r *pb.InternalRaftRequest) (any, error) {
 	checked := m.Auth.Enabled()
-	if checked && needsRoot(r) {
+	if checked && NeedsRoot(r) {
 		if err := m.Auth.CheckRoot(caller(r)); err != nil {
 			return nil, err
 		}

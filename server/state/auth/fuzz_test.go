@@ -24,7 +24,7 @@ func FuzzJWT(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	genuine, err := tokens.sign(Identity{Username: "root", Revision: 5})
+	genuine, err := tokens.sign(Identity{Username: "root", Revision: 5}, 0)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func FuzzJWT(f *testing.F) {
 	f.Add(parts[0] + "." + parts[1] + ".")
 	f.Add("..")
 	f.Fuzz(func(t *testing.T, text string) {
-		id, err := tokens.verify(text)
+		id, _, err := tokens.verify(text)
 		if err != nil {
 			return
 		}

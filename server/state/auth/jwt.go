@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -118,6 +119,8 @@ type signedTokens struct {
 type claims struct {
 	Username string `json:"username"`
 	Revision uint64 `json:"revision"`
+	// Lineage is that of the issuing cluster. It is 0 if that is unknown, or if another program has issued the token.
+	Lineage uint64 `json:"upkeep_lineage,string"`
 	jwt.RegisteredClaims
 }
 
@@ -135,11 +138,11 @@ func newSignedTokens(t Tokens) (*signedTokens, error) {
 		return s, nil
 	}
 	// Sign and verify a test token, so that a wrong method or keys that do not match are detected at the start.
-	token, err := s.sign(Identity{Username: rootName, Revision: 1})
+	token, err := s.sign(Identity{Username: rootName, Revision: 1}, 0)
 	if err != nil {
 		return nil, fmt.Errorf("priv-key=%s cannot sign with %s: %w", t.PrivateKey, t.Method, err)
 	}
-	if _, err := s.verify(token); err != nil {
+	if _, _, err := s.verify(token); err != nil {
 		return nil, fmt.Errorf("pub-key=%s and priv-key=%s do not match", t.PublicKey, t.PrivateKey)
 	}
 	return s, nil
@@ -221,20 +224,21 @@ func parsePublic(method jwt.SigningMethod, text []byte) (any, error) {
 	return jwt.ParseEdPublicKeyFromPEM(text)
 }
 
-func (s *signedTokens) sign(id Identity) (string, error) {
+func (s *signedTokens) sign(id Identity, lineage uint64) (string, error) {
 	if s.private == nil {
 		return "", ErrVerifyOnly
 	}
 	return jwt.NewWithClaims(s.method, jwt.MapClaims{
 		"username": id.Username, "revision": id.Revision, "exp": s.now().Add(s.ttl).Unix(),
+		"upkeep_lineage": strconv.FormatUint(lineage, 10),
 	}).SignedString(s.private)
 }
 
-func (s *signedTokens) verify(text string) (Identity, error) {
+func (s *signedTokens) verify(text string) (id Identity, lineage uint64, err error) {
 	var parsed claims
-	_, err := s.parser.ParseWithClaims(text, &parsed, func(*jwt.Token) (any, error) { return s.public, nil })
+	_, err = s.parser.ParseWithClaims(text, &parsed, func(*jwt.Token) (any, error) { return s.public, nil })
 	if err != nil || parsed.Username == "" {
-		return Identity{}, ErrInvalidToken
+		return Identity{}, 0, ErrInvalidToken
 	}
-	return Identity{Username: parsed.Username, Revision: parsed.Revision}, nil
+	return Identity{Username: parsed.Username, Revision: parsed.Revision}, parsed.Lineage, nil
 }

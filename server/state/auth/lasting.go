@@ -8,6 +8,25 @@ import "bytes"
 //
 // This revision is not stored, because etcd would not maintain it. A member that starts knows only the current state,
 // and refuses all JWTs with an earlier revision. As the revision differs between members, apply must not depend on it.
+//
+// An offline restore or a forcing takes the revision back, so a JWT from before it could seem newer than any later
+// password. Our own JWTs therefore name the lineage of their cluster, which these recoveries change. The hash of the
+// password would not do, because each member of etcd 3.4 has salted it by itself.
+
+// identifySigned is Identify for a JWT.
+func (s *Store) identifySigned(now *state, token string) (Identity, error) {
+	id, issuer, err := s.signed.verify(token)
+	if err != nil {
+		return id, err
+	}
+	own := s.cfg.Lineage()
+	isOfOtherCluster := issuer != 0 && own != 0 && issuer != own
+	isOfFormerUser := id.Revision < now.revision && now.sameUser(id) == nil
+	if isOfOtherCluster || isOfFormerUser {
+		return id, ErrOldRevision
+	}
+	return id, nil
+}
 
 // sameUser returns the user of id, or nil if it was deleted, or was added or got a password after the revision of id.
 func (s *state) sameUser(id Identity) *user {

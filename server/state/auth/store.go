@@ -32,6 +32,8 @@ type Config struct {
 	Applied func() uint64
 	// CatchUp blocks until this member has applied all entries that were committed before the call.
 	CatchUp func(ctx context.Context) error
+	// Lineage returns the lineage of the cluster, or 0 while it is unknown.
+	Lineage func() uint64
 	Logger  *zap.Logger
 }
 
@@ -112,6 +114,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Applied == nil {
 		c.Applied = func() uint64 { return 0 }
+	}
+	if c.Lineage == nil {
+		c.Lineage = func() uint64 { return 0 }
 	}
 	if c.CatchUp == nil {
 		c.CatchUp = func(context.Context) error { return nil }

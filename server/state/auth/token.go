@@ -156,7 +156,7 @@ func (s *Store) Authenticated(index uint64, username, part string) (token string
 func (s *Store) Sign(token string, id Identity) (string, error) {
 	switch s.cfg.Tokens.Kind {
 	case JWT:
-		return s.signed.sign(id)
+		return s.signed.sign(id, s.cfg.Lineage())
 	case NoTokens:
 		return "", ErrAuthFailed
 	}
@@ -164,7 +164,7 @@ func (s *Store) Sign(token string, id Identity) (string, error) {
 }
 
 // Identify returns the identity of the user to whom a token belongs, or ErrInvalidToken. For a JWT that has outlived
-// its user or the password, it returns the identity together with ErrOldRevision.
+// its user, the password or its cluster, it returns the identity together with ErrOldRevision.
 func (s *Store) Identify(ctx context.Context, token string) (Identity, error) {
 	now := s.current.Load()
 	if !now.enabled {
@@ -173,11 +173,7 @@ func (s *Store) Identify(ctx context.Context, token string) (Identity, error) {
 	token = strings.TrimPrefix(token, "Bearer ")
 	switch s.cfg.Tokens.Kind {
 	case JWT:
-		id, err := s.signed.verify(token)
-		if err == nil && id.Revision < now.revision && now.sameUser(id) == nil {
-			return id, ErrOldRevision
-		}
-		return id, err
+		return s.identifySigned(now, token)
 	case NoTokens:
 		return Identity{}, ErrInvalidToken
 	}
