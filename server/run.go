@@ -71,7 +71,7 @@ func (s *Server) join(ctx context.Context) {
 		s.joining.FindSeparate(ctx)
 		s.life.Background.Go(func() { s.joining.WatchSeparate(ctx) })
 	}
-	if restarted && !s.passes(ctx, s.checkOldCluster(ctx)) {
+	if !s.passes(ctx, s.checkOldCluster(ctx)) {
 		return
 	}
 	s.space.WarnAtStart()

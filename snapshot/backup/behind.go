@@ -14,7 +14,8 @@ type Holdings struct {
 	// Bump is the number of revisions that the start skips.
 	Bump uint64
 	// Branch is the name in the Memory of a cluster that continues from its own files, and otherwise "". Only the
-	// backups of this branch and Lineage count then, because a drill must not stop its original.
+	// backups of this branch and Lineage count then, because a drill must not stop its original. Lineage is 0 for a
+	// new member, which has not learned it yet; any then counts.
 	Branch  string
 	Lineage uint64
 	// LogEnd is the index of the last log entry in these files. Their log may be ahead of Revision.
@@ -56,7 +57,8 @@ func (r *Repository) Exceeds(ctx context.Context, h Holdings) (revision int64, e
 			return 0, false, context.Cause(ctx)
 		}
 		if err = failed; err == nil && m.Branch != nil && m.Branch.Name == h.Branch {
-			return b.revision, uint64(m.Branch.Lineage) == h.Lineage && m.Index > h.LogEnd, nil
+			isOwn := h.Lineage == 0 || uint64(m.Branch.Lineage) == h.Lineage
+			return b.revision, isOwn && m.Index > h.LogEnd, nil
 		}
 	}
 	return 0, false, err

@@ -40,6 +40,7 @@ func TestExceeds(t *testing.T) {
 	expect("a database that lags behind its log", own(old, last.Index), false)
 	expect("a copy that lacks no revision", own(last.ToRevision, first.Index), false)
 	expect("a forced copy", backup.Holdings{Revision: old, Branch: branch, Lineage: lineage + 1}, false)
+	expect("a new member of an old copy", backup.Holdings{Revision: old, Branch: branch}, true)
 	expect("another branch", backup.Holdings{Revision: old, Branch: branch[:6] + "other", Lineage: lineage}, false)
 
 	must(t, os.WriteFile(filepath.Join(r.Location(), last.ID+".json"), []byte("rubbish"), 0o600))
