@@ -29,8 +29,8 @@ const (
 	// branches again, which is why the number of parts has a limit.
 	holePartBytes, leastHoleParts, mostHoleParts = 32 << 20, 4, 64
 	// Commits wait for the readers of older states up to viewWait, which is enough for requests. Snapshots get
-	// snapshotWait, during which commits continue.
-	viewWait, snapshotWait = 100 * time.Millisecond, 10 * time.Second
+	// snapshotWait, during which commits continue. Within this time, one that nobody reads has ended.
+	viewWait, snapshotWait = 100 * time.Millisecond, 3 * pinLimit
 )
 
 var errPagesInUse = errors.New("a snapshot still needs them; try again when it has ended")
@@ -118,7 +118,7 @@ func (b *Backend) whenUnusedPagesAreFree(ctx context.Context, fn func(newest *sh
 		if err != errPagesInUse || time.Since(began) >= snapshotWait {
 			return err
 		}
-		if err := routine.Sleep(ctx, snapshotWait/10); err != nil {
+		if err := routine.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
