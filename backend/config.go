@@ -53,7 +53,8 @@ type Config struct {
 	InPlace func(next string) error
 	// BeforeCommit, if set, is called on the committer goroutine before every commit. It may block.
 	// If it returns an error, the commit fails as if the disk had returned that error.
-	BeforeCommit func() error
+	// growth is the least by which the commit enlarges the file.
+	BeforeCommit func(growth int64) error
 	// FreeBytes returns the free space on the disk that holds dir (vfs.FreeBytes).
 	FreeBytes func(dir string) (int64, error)
 

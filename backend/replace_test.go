@@ -177,7 +177,7 @@ func TestFullDisk(t *testing.T) {
 	var full chan struct{}
 	fails := make(chan error, 1)
 	cfg := Config{BatchInterval: time.Millisecond}
-	cfg.BeforeCommit = func() error {
+	cfg.BeforeCommit = func(int64) error {
 		select {
 		case err := <-fails:
 			close(full)

@@ -192,13 +192,13 @@ func (d *disk) stateLocked() error {
 }
 
 // beforeCommit applies the disk's faults to a commit of the database.
-func (d *disk) beforeCommit() error {
+func (d *disk) beforeCommit(growth int64) error {
 	if err := d.reach(stall.Commit); err != nil {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.space.lacks(1) {
+	if d.mu.space.lacks(max(1, growth)) {
 		return &fs.PathError{Op: "write", Path: "db", Err: syscall.ENOSPC}
 	}
 	return nil

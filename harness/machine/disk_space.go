@@ -11,9 +11,9 @@ import (
 
 // This file decides how much space a disk has, and which writes fail for lack of it.
 //
-// bbolt writes its files directly, so the disk does not know how much a commit will take. The commit that exceeds the
-// size of the disk therefore succeeds, and all later ones fail until there is space again. On a real disk, that first
-// commit would fail too. Copies of the database ask for the free space after each batch, and then stop by themselves.
+// bbolt writes its files directly, so the disk knows only the least that a commit takes: its keys and values, less the
+// free pages. It fails the commit if these do not fit. A commit may still exceed the disk by the unused parts of its
+// pages. Copies of the database ask for the free space after each batch, and then stop by themselves.
 
 // space describes the capacity of a disk. The zero value has the free space of the real disk.
 type space struct {

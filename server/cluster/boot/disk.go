@@ -7,8 +7,8 @@ import "github.com/upkeep-kv/upkeep/internal/vfs"
 type Disk struct {
 	// FS is the file system for the log and raft's snapshot files. It must store its files in vfs.OS, which is the default.
 	FS vfs.FS
-	// BeforeCommit is called before every commit of the database. It may block. If it returns an error, the commit fails.
-	BeforeCommit func() error
+	// BeforeCommit is called before every commit of the database; see backend.Config.
+	BeforeCommit func(growth int64) error
 	// FreeBytes returns the free space in the file system of dir. If nil, the actual free space is used.
 	FreeBytes func(dir string) (int64, error)
 	// NoSync disables the syncs of the database, but not those of the log. It is for tests in which FS simulates power failures.

@@ -58,7 +58,7 @@ func newStallingMember(t *testing.T, log *randomLog, rng *rand.Rand, covered *co
 }
 
 func (m *stallingMember) stallingCommits(d *dice) backend.Config {
-	beforeCommit := func() error {
+	beforeCommit := func(int64) error {
 		d.stall(4, 40*time.Millisecond)
 		if m.running.Load() && d.below(150) == 0 {
 			m.covered.add("failed commits", 1)

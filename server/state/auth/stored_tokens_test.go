@@ -50,7 +50,7 @@ func (s *stored) reopen(after time.Duration) {
 		s.shut()
 		time.Sleep(after)
 	}
-	b, err := backend.Open(backend.Config{Path: s.path, NoSync: true, BeforeCommit: func() error {
+	b, err := backend.Open(backend.Config{Path: s.path, NoSync: true, BeforeCommit: func(int64) error {
 		if s.full.Load() {
 			return syscall.ENOSPC
 		}
