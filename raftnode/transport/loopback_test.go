@@ -60,6 +60,8 @@ func (fakeForwarder) RequestImage(_ context.Context, to uint64, _ string, _ bool
 	return &peerpb.ImageResponse{Index: to}, nil
 }
 
+func (fakeForwarder) ImageFailed(string, error) {}
+
 func (fakeForwarder) DropImage(string) error { return nil }
 
 func (fakeForwarder) ImageArrives(string, uint64, uint64) error { return nil }

@@ -389,6 +389,10 @@ func (s *service) Snapshot(stream grpc.ClientStreamingServer[peerpb.SnapshotChun
 		zap.Uint64("size-bytes", header.SizeBytes), zap.Duration("took", time.Since(start))}
 	if err != nil {
 		s.transport.log.Warn("failed to receive database snapshot", append(fields, zap.Error(err))...)
+		isFinal := status.Code(err) == codes.ResourceExhausted // see localError
+		if f, absent := s.forwarder(); absent == nil && header.Image != "" && isFinal {
+			f.ImageFailed(header.Image, err)
+		}
 		return err
 	}
 	if header.Image == "" {

@@ -63,12 +63,15 @@ type expectedImage struct {
 	// progress has capacity 1. It contains the latest number of received bytes, and the total number.
 	progress chan [2]uint64
 	received chan Image // capacity 1
+	failed   chan error // capacity 1
 }
 
 // expect registers an image that another member will send. All other images are rejected. The caller must call forget when it no longer
 // waits for the image.
 func (i *Images) expect(name, file string) (e *expectedImage, forget func()) {
-	e = &expectedImage{file: file, progress: make(chan [2]uint64, 1), received: make(chan Image, 1)}
+	e = &expectedImage{
+		file: file, progress: make(chan [2]uint64, 1), received: make(chan Image, 1), failed: make(chan error, 1),
+	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.mu.expected == nil {
@@ -96,6 +99,8 @@ func (e *expectedImage) await(ctx context.Context, stopping <-chan struct{}, rep
 		select {
 		case got := <-e.received:
 			return got, nil
+		case err := <-e.failed:
+			return Image{}, fmt.Errorf("cannot store the database image: %w", err)
 		case p := <-e.progress:
 			report(int64(p[0]), int64(p[1]))
 			stall.Reset(imageStall)
@@ -127,6 +132,16 @@ func (i *Images) ImageArrives(name string, received, size uint64) error {
 	default:
 	}
 	return nil
+}
+
+// ImageFailed ends the wait for an image, if there is one.
+func (i *Images) ImageFailed(name string, err error) {
+	if e := i.find(name); e != nil {
+		select {
+		case e.failed <- err:
+		default:
+		}
+	}
 }
 
 // ImageReceived moves a received and verified file to the path that was registered for it. If it returns an error, the caller must remove
