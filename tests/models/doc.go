@@ -14,6 +14,7 @@
 //	log_dropped         entries are dropped only when no other member needs them, and every member catches up
 //	plain_log           a member may change to etcd once etcd understands all logs
 //	replaced_database   a rebuild or an online restore survives a crash at any step
+//	given_up            a member with a full disk gives up its database only if the others have all of it
 //
 // Some models include raft.h, a model of raft. The constants at the top of a model set its size, and a larger model
 // takes more time and memory: spin -DMEMBERS=4 -DTERMS=2 -search -bfs read_index.pml. If tcc is installed, the tests
@@ -54,6 +55,7 @@
 // code for other recorded protocols.
 //
 // Pre-votes, changes of the voters, the readmission of a member that lost its log, and the contents of entries are not checked. The models have no
-// terms after 7 and no entries after 60, so only the first part of a simulation is replayed. No recordings are replayed on members and founding;
-// the tests of server/cluster/joining run that code with random orders of events.
+// terms after 7 and no entries after 60, so only the first part of a simulation is replayed. No recordings are
+// replayed on given_up, members and founding; the tests of server/cluster/joining run the code of the last two with
+// random orders of events.
 package models

@@ -323,3 +323,33 @@ func replacedDatabase() model {
 		}},
 	}
 }
+
+func givenUp() model {
+	return model{
+		file:  "given_up.pml",
+		small: [][]string{nil, {"ENTRIES=1", "RETURNS=3"}},
+		large: [][]string{{"ENTRIES=2", "RETURNS=3"}},
+		mistakes: []mistake{{
+			what:      "the member gives up entries that it has applied since its decision",
+			invariant: "QUORUM",
+			old:       ":: m[i].db > m[i].held ->",
+			mutated:   ":: false ->",
+		}, {
+			what:      "the file is emptied before another member has answered",
+			invariant: "KEPT",
+			old:       " && (canGive(a) || canGive(b))",
+			mutated:   "",
+			constants: []string{"ENTRIES=0", "RETURNS=3"},
+		}, {
+			what:      "the member does not compare the others",
+			invariant: "SOUND",
+			old:       " && m[a].corrupt == m[b].corrupt",
+			mutated:   "",
+		}, {
+			what:      "the member installs a copy that is ahead of its WAL",
+			invariant: "REPLAY",
+			old:       "RECEIVED && m[i].copy <= m[i].last",
+			mutated:   "RECEIVED",
+		}},
+	}
+}

@@ -26,7 +26,10 @@ type mistake struct {
 }
 
 func models() []model {
-	return []model{readIndex(), lostLog(), foundedCluster(), knownMembers(), logDropped(), plainLog(), replacedDatabase()}
+	return []model{
+		readIndex(), lostLog(), foundedCluster(), knownMembers(), logDropped(), plainLog(), replacedDatabase(),
+		givenUp(),
+	}
 }
 
 func TestModels(t *testing.T) {
