@@ -83,6 +83,7 @@ func (s *Server) maintained() executor.Member {
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication,
 		Limit: s.space.Limit, Space: s.space.Disk, Safety: s.safety,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
+		GiveUp:        s.giveUp,
 		Outdated:      s.selfCheck.Outdated,
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
@@ -95,6 +96,12 @@ func (s *Server) maintained() executor.Member {
 		Settings: s.room, WriteRate: o.WriteRate.PerSecond, Forced: s.lineage.Record.Survivor == s.id,
 		Guard: s.guard,
 	}
+}
+
+// giveUp is executor.Member.GiveUp.
+func (s *Server) giveUp(held uint64) {
+	s.leadership.HandOver()
+	s.life.Fail(lifetime.NoRoomError{Held: held})
 }
 
 // compactor returns the loop that replaces Upkeep's automatic compaction, or nil.

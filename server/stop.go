@@ -1,5 +1,11 @@
 package server
 
+import (
+	"errors"
+
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
+)
+
 // Close transfers leadership if possible, waits for open calls, stops serving, commits the database and releases the
 // data directory. It blocks until all of this is done. If the member runs in a pod that its StatefulSet no longer has,
 // it also leaves the cluster.
@@ -27,8 +33,9 @@ func (s *Server) Kill() {
 // first maintenance and clients, then the log, then the state.
 func (s *Server) close() error {
 	r := &s.replica
+	noRoom, givesUp := errors.AsType[lifetime.NoRoomError](s.life.Err)
 	// The seal and the checkpoint must not be written to a directory that has replaced the member's own.
-	if r.Backend != nil && (s.killed.Load() || s.boot.InPlace() != nil) {
+	if r.Backend != nil && (givesUp || s.killed.Load() || s.boot.InPlace() != nil) {
 		r.Backend.Abandon()
 	}
 	s.executor.Close()
@@ -50,5 +57,8 @@ func (s *Server) close() error {
 	}
 	s.life.Background.Wait()
 	r.Close()
+	if givesUp {
+		return s.boot.CloseAndGiveUp(noRoom.Held)
+	}
 	return s.boot.Close()
 }

@@ -50,6 +50,9 @@ func (m *Machine) ShareDisk(bytes int64, dirs []string) {
 	m.disk.changeSpace(func(s *space) { s.size, s.roots = bytes, func() []string { return dirs } })
 }
 
+// DiskUsed returns the space that the files of the member take on a disk with a size.
+func (m *Machine) DiskUsed() int64 { return usedBytes(m.DataDir()) }
+
 // EmptyDisk ends FillDisk and LeaveOnDisk.
 func (m *Machine) EmptyDisk() { m.disk.changeSpace(func(s *space) { s.full, s.left = false, 0 }) }
 

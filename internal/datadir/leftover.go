@@ -11,7 +11,7 @@ var (
 	others = lazyregexp.New(`^tmp(` +
 		`[0-9]+|` + // etcd receives a database under this name
 		`-upload\.db[0-9]*|-image|-rebuild\.db|-restore\.db|-index\.checkpoint|-[0-9a-f]{16}-[0-9a-f]{16}\.snap|` +
-		`-(founding|lineage|rebuild)\.json|-(full-disk|outvoted|users-file)\.mark|-log\.id|-db\.seal)$`)
+		`-(founding|lineage|rebuild)\.json|-(full-disk|outvoted|users-file)\.mark|-log\.id|-db\.seal|-given-up)$`)
 	copies = lazyregexp.New(`^(db\.tmp\.([0-9]+|replaced\.[0-9a-f]{16})|[0-9a-f]{16}\.snap\.db(\.part)?)$`)
 )
 

@@ -73,6 +73,23 @@ func (m Member) DiskTakesWrites(content int64) bool {
 	}).Resume
 }
 
+// Lacks returns the free space that is missing for writes, if a file of the given size from another member takes the
+// place of this member's file. It is 0 or less if nothing is missing. tombstones are those of the new file.
+func (m Member) Lacks(file, tombstones int64) int64 {
+	free := m.DiskFree + m.File - m.Needs.Holes - file
+	needs := reserve.Needs{Others: m.Needs.Others, Neighbors: m.Needs.Neighbors, Tombstones: tombstones}
+	return reserve.Divide(free, needs).Resume - free
+}
+
+// AtMost returns an upper bound for the size of the file after a step. It includes the error of the estimate.
+func (m Member) AtMost(step Step) int64 {
+	size := m.Packed[step]
+	if !shrinks(m.File, size) {
+		return m.File
+	}
+	return size + max(percent(size, errorPercent), errorBytes)
+}
+
 // copyForDisk reports whether a defragmentation is due for the sake of the disk. No write needs it yet, so it must free
 // a third of the file. A member then copies at most two bytes for each written one, however often a shortage returns.
 func (m Member) copyForDisk() bool {

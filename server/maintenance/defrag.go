@@ -37,6 +37,9 @@ func (DefragPlanner) Plan(in PlanInput) []Proposal {
 	if in.Run != nil {
 		return planDefragRun(in)
 	}
+	if steps := planWayBack(in); steps != nil {
+		return steps
+	}
 	policy := in.Policy.GetDefrag()
 	if !policy.GetEnabled() {
 		return nil

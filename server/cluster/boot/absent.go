@@ -2,6 +2,7 @@ package boot
 
 import (
 	"context"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -15,8 +16,11 @@ import (
 // errAbsent is returned to peers while this member fetches the database of another member, before it starts.
 var errAbsent = status.Error(codes.Unavailable, "this member has not started: it takes the database of another one")
 
-// absentService receives the image that this member has requested, and refuses all other calls.
-type absentService struct{ *peers.Images }
+// absentService receives the image that this member has requested, and may have figures. It refuses all other calls.
+type absentService struct {
+	*peers.Images
+	figures *atomic.Pointer[schedulepb.Figures]
+}
 
 func (absentService) Members(context.Context, *peerpb.MembersRequest) (*peerpb.MembersResponse, error) {
 	return nil, errAbsent
@@ -38,7 +42,10 @@ func (absentService) HashKV(context.Context, *pb.HashKVRequest) (*pb.HashKVRespo
 	return nil, errAbsent
 }
 
-func (absentService) Figures(context.Context, *schedulepb.FiguresRequest) (*schedulepb.Figures, error) {
+func (s absentService) Figures(context.Context, *schedulepb.FiguresRequest) (*schedulepb.Figures, error) {
+	if f := s.figures.Load(); f != nil {
+		return f, nil
+	}
 	return nil, errAbsent
 }
 

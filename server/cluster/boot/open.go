@@ -17,7 +17,10 @@ import (
 )
 
 func (b *Boot) openBackend(ctx context.Context) error {
-	var err error
+	err := b.dir.removeGivenUp()
+	if err != nil {
+		return err
+	}
 	if b.Damage != nil {
 		aside, err := b.dir.setAside()
 		if err != nil {

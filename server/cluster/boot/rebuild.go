@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -62,6 +63,9 @@ type rebuild struct {
 	images *peers.Images
 	peers  []membership.Member // the other members, according to one of them
 
+	gaveUp  bool                               // the member has given up its database; see no_room.go
+	figures atomic.Pointer[schedulepb.Figures] // nil unless gaveUp is set
+
 	process string // random ID of this process
 	secret  joining.Secret
 
@@ -99,10 +103,10 @@ func withRebuild(o Options, note Note, listen Listen, step rebuildStep) error {
 	images := peers.NewImages(b.dir.Snap, b.Disk.Files(), b.Config.RequestTimeout(), nil, b.Logger)
 	r := &rebuild{
 		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
-		logOptions: b.walOptions(), note: note, images: images, process: rand.Text(),
+		logOptions: b.walOptions(), note: note, images: images, process: rand.Text(), gaveUp: b.dir.HasGivenUp(),
 	}
 	err := r.open(listen, step)
-	if note.Automatic && errors.Is(err, ErrAlone) {
+	if note.Automatic && !r.gaveUp && errors.Is(err, ErrAlone) {
 		err = fmt.Errorf("%w; the state from before the restore is a snapshot in %s", err, b.dir.Safety())
 	}
 	if err != nil {
@@ -120,6 +124,9 @@ func (r *rebuild) open(listen Listen, step rebuildStep) error {
 	defer lock.Close()
 	if err := r.loadLog(); err != nil {
 		return err
+	}
+	if r.gaveUp && r.hasRecordedCopy() {
+		return nil
 	}
 	contacts, err := r.contactsOf()
 	if err != nil {
@@ -148,7 +155,10 @@ func (r *rebuild) run(ctx context.Context, ports []net.Listener, contacts [][]st
 		return err
 	}
 	defer r.transport.Close()
-	r.transport.Attach(nil, absentService{r.images}) // peers can only send an image
+	if r.gaveUp {
+		r.reportReturn(0, 0)
+	}
+	r.transport.Attach(nil, absentService{r.images, &r.figures})
 	stop := r.serve(ctx, ports, contacts)
 	defer stop()
 	return r.retry(ctx, contacts)
@@ -197,7 +207,7 @@ func (r *rebuild) prove(ctx context.Context, through *transport.Transport, peerU
 }
 
 // retry fetches and installs a database. It gives up after joinTimeout, but the time of transfers does not count.
-// It gives up at once if this member was removed.
+// It gives up at once if this member was removed. A member that has given up its database waits for any time.
 func (r *rebuild) retry(ctx context.Context, contacts [][]string) error {
 	for began, wait := time.Now(), askInterval; ; wait = min(2*wait, maxRebuildPause) {
 		got, err := r.fetch(ctx, contacts)
@@ -208,7 +218,8 @@ func (r *rebuild) retry(ctx context.Context, contacts [][]string) error {
 			return removed
 		}
 		r.logger.Warn("cannot take the database of another member yet", zap.Error(err))
-		if time.Since(began)-r.transferring+wait > joinTimeout || routine.Sleep(ctx, wait) != nil {
+		isLate := !r.gaveUp && time.Since(began)-r.transferring+wait > joinTimeout
+		if isLate || routine.Sleep(ctx, wait) != nil {
 			// The others may have replaced this member during the last transfer. With --join, it starts anew.
 			if removed, ok := errors.AsType[*RemovedError](r.learnMembers(ctx, contacts)); ok {
 				return removed
@@ -301,6 +312,11 @@ func (r *rebuild) fetch(ctx context.Context, contacts [][]string) (peers.Image, 
 		return peers.Image{}, err
 	}
 	r.transport.AwaitNames(ctx)
+	if r.gaveUp {
+		if err := r.makeRoom(ctx); err != nil {
+			return peers.Image{}, err
+		}
+	}
 	sources, err := r.sources(ctx)
 	if err != nil {
 		return peers.Image{}, err
@@ -324,8 +340,11 @@ func (r *rebuild) fetchFrom(ctx context.Context, source uint64) (peers.Image, er
 	if r.note.Readmit != 0 { // the state must include every committed entry, because one of them has added this member
 		return r.images.Fetch(ctx, r.transport, source, func(int64, int64) {})
 	}
-	return r.images.FetchApplied(ctx, r.transport, source, max(r.note.Index, r.log.Snapshot.GetIndex()))
+	return r.images.FetchApplied(ctx, r.transport, source, r.leastIndex())
 }
+
+// leastIndex returns the lowest applied index of an image that this member can use.
+func (r *rebuild) leastIndex() uint64 { return max(r.note.Index, r.log.Snapshot.GetIndex()) }
 
 // sources returns the members from which the state can be fetched, the most credible one first. It compares their
 // histories, because this member could not detect later that it has fetched a wrong one. It does not wait for sources

@@ -46,7 +46,7 @@ func checkMisplaced(cfg *config.Config, logger *zap.Logger) error {
 func warnOfLoneWAL(cfg *config.Config, logger *zap.Logger) {
 	dir := boot.NewDir(cfg)
 	started, _ := dir.Started() // the start reports the errors of its directories
-	if _, err := os.Stat(dir.DB); !started || !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(dir.DB); !started || !errors.Is(err, fs.ErrNotExist) || dir.HasGivenUp() {
 		return
 	}
 	// This start writes a new database, so it does not suffice to move the WAL afterwards.

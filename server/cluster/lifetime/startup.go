@@ -103,6 +103,12 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if dir.HasGivenUp() && (note == nil || note.Readmit == 0) {
+		if err := s.replaceGivenUp(ctx, note); err != nil {
+			return err
+		}
+		return s.startFromFiles(ctx)
+	}
 	if note != nil && note.Reason != "" && (note.Automatic || cfg.RebuildFromPeers) {
 		err := s.rebuildStopped(ctx, *note)
 		if err == nil {
@@ -116,7 +122,13 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 		// This member has lost its log, so do not start it. Otherwise, only the other members could stop it again, and they may be down.
 		return &selfcheck.LostLogError{Reason: note.Reason}
 	}
-	err = s.open(ctx, nil)
+	return s.startFromFiles(ctx)
+}
+
+// startFromFiles is the part of startFromDirectory after the notes of the last run.
+func (s *Starter) startFromFiles(ctx context.Context) error {
+	cfg := s.Config
+	err := s.open(ctx, nil)
 	damage := new(boot.DamagedError)
 	if !errors.As(err, &damage) {
 		if err == nil && cfg.RebuildFromPeers && !cfg.Joins() {

@@ -108,6 +108,9 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		found = append(found, warnings(s.LeaderlessAdvice)...)
 	}
 	for _, f := range members {
+		if isLeftOut(f, members) {
+			continue // see diskProblems
+		}
 		if health.Of(f) == health.WALStalled {
 			add("%s %s: check whether its disk hangs or is full, or its data directory is gone",
 				maintenance.NameOf(f), health.LogStalled)
@@ -175,7 +178,7 @@ func (s Service) slowDisks(members []*schedulepb.Figures, ownSync time.Duration)
 		if f.Member == s.MemberID {
 			took = max(took, ownSync)
 		}
-		if took >= slowSync && health.Of(f) != health.WALStalled {
+		if took >= slowSync && health.Of(f) != health.WALStalled && !isLeftOut(f, members) {
 			slow = append(slow, fmt.Sprintf("the disk of %s is slow: a sync takes %v",
 				maintenance.NameOf(f), took.Round(100*time.Millisecond)))
 		}
@@ -201,7 +204,7 @@ func roomProblems(members []*schedulepb.Figures) (found []problem) {
 // the advice for the one with the least room also helps the others. One that is stuck has older content.
 func forecast(members []*schedulepb.Figures) string {
 	warned := slices.DeleteFunc(slices.Clone(members), func(f *schedulepb.Figures) bool {
-		return f.Forecast == "" || isStuck(f)
+		return f.Forecast == "" || maintenance.IsStuck(f)
 	})
 	if len(warned) == 0 {
 		return ""
@@ -226,7 +229,7 @@ func lagging(members []*schedulepb.Figures) (found []string) {
 		committed = max(committed, f.Commit)
 	}
 	for _, f := range members {
-		if health.Of(f) == health.Lagging {
+		if health.Of(f) == health.Lagging && !isLeftOut(f, members) {
 			found = append(found, fmt.Sprintf("%s is %d log entries behind: "+
 				"if this number does not fall, its disk, processor or network is too slow",
 				maintenance.NameOf(f), committed-min(committed, f.Applied)))

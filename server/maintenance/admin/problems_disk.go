@@ -2,13 +2,13 @@ package admin
 
 import (
 	"fmt"
-	"slices"
+	"strings"
 
 	"github.com/upkeep-kv/upkeep/internal/bytesize"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
-	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota/room"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -33,17 +33,23 @@ func diskProblem(f *schedulepb.Figures, members []*schedulepb.Figures) string {
 		return lowDiskProblem(f)
 	}
 	// The difference is named, because both sizes can be equal after rounding.
-	sizes := fmt.Sprintf("%s has %s of free space and needs %s more",
-		d.Path, bytesize.Text(d.Free), bytesize.Text(d.Needed-d.Free))
+	left := fmt.Sprintf("%s has %s of free space", d.Path, bytesize.Text(d.Free))
+	sizes := fmt.Sprintf("%s and needs %s more", left, bytesize.Text(d.Needed-d.Free))
 	switch {
+	case d.GivenUp && d.Free >= d.Needed:
+		return fmt.Sprintf("%s is returning: its disk was full, so it has given up its database, and copies that of "+
+			"another member; keep the others running", name)
+	case d.GivenUp:
+		return fmt.Sprintf("the disk of %s has no room for the database of another member, "+
+			"and %s has given up its own: %s; %s", name, name, left, wayBack(f, members))
 	case d.ForState:
-		return fmt.Sprintf("the disk of %s has no room for the leader's database, so %s cannot catch up: %s; "+
-			"free space there, or %s", name, name, sizes, withoutMoreSpace(f, members))
+		return fmt.Sprintf("the disk of %s has no room for the leader's database, so %s cannot catch up: %s; %s",
+			name, name, left, wayBack(f, members))
+	case isLeftOut(f, members):
+		return fmt.Sprintf("the disk of %s is full, so the other members continue without this one%s: %s; %s",
+			name, stalledPart(f), left, wayBack(f, members))
 	case f.NoSpace: // the advice is next to the alarm
 		return fmt.Sprintf("writes are refused because the disk of %s is nearly full: %s", name, sizes)
-	case isStuck(f):
-		return fmt.Sprintf("the disk of %s is full, so the other members continue without this one: %s; "+
-			"free space there, or %s", name, sizes, withoutMoreSpace(f, members))
 	case f.WritesWaitFor != "":
 		return fmt.Sprintf("writes to %s wait for room, because its disk is nearly full: %s", name, sizes)
 	}
@@ -65,41 +71,56 @@ func lowDiskProblem(f *schedulepb.Figures) string {
 		"because writes are refused before it is full", name, bytesize.Text(d.Free))
 }
 
-// isStuck reports whether a full disk keeps a member from applying entries, so that no compaction reaches it.
-func isStuck(f *schedulepb.Figures) bool {
-	return f.FullDisk != nil && (f.FullDisk.ForState || f.CommitStalledFor > 0 || f.LogStalledFor > 0)
+// isLeftOut reports whether the status explains a member by its full disk alone. A stuck member may not have applied
+// the end of its own alarm, so that counts only while no quorum has room.
+func isLeftOut(f *schedulepb.Figures, members []*schedulepb.Figures) bool {
+	return maintenance.IsStuck(f) &&
+		(f.FullDisk.ForState || !f.NoSpace || len(maintenance.WayBackOf(f, members).Holders) > 0)
 }
 
-// withoutMoreSpace returns the next step for a member that is stuck. Only a new file helps it, so the content has to
-// fit next to the old file, or at least instead of it.
-func withoutMoreSpace(f *schedulepb.Figures, members []*schedulepb.Figures) string {
-	const replace = "replace the member with an empty one, which needs no space for its old file"
-	i := slices.IndexFunc(members, (*schedulepb.Figures).GetIsLeader)
-	if i < 0 || members[i].GetAccount().GetPacked() == 0 {
-		return replace
+// stalledPart returns a clause about the write that waits for space, or "".
+func stalledPart(f *schedulepb.Figures) string {
+	switch {
+	case health.Of(f) == health.WALStalled:
+		return ", which " + health.LogStalled
+	case f.CommitStalledFor > 0:
+		return ", which " + health.CommitStalled
 	}
-	leader := members[i]
-	beside := f.FullDisk.Free - reserve.Last
-	instead := beside + f.File
-	copies := room.Reported(members, false).Members[i].DiskHolds
-	switch packed := leader.Account.Packed; {
-	case f.FullDisk.ForState && packed <= beside && !copies(packed):
-		return "on the disk of the leader, which has no room for the defragmentation that would shrink its file. " +
-			"If you cannot, " + lessContent(leader, copies(leader.Account.PackedLater))
-	case f.FullDisk.ForState && packed <= beside:
-		return "shrink the leader's file with " +
-			cmdline.Ctl("maintenance run defrag --member", fmt.Sprintf("%x", leader.Member), "--follow")
-	case packed <= instead:
-		return replace
-	}
-	return lessContent(leader, leader.Account.PackedLater <= instead)
+	return ""
 }
 
-// lessContent returns the step that makes the content smaller. dataFits reports whether only history has to go.
-func lessContent(leader *schedulepb.Figures, dataFits bool) string {
-	if dataFits && leader.Revision > leader.CompactRevision {
-		return fmt.Sprintf("give up the history before revision %d with %s, and look at the status again",
-			leader.Revision, cmdline.Ctl("compaction", fmt.Sprint(leader.Revision)))
+// wayBack returns the advice for a member that is stuck. It names a step only if the member returns after it.
+func wayBack(f *schedulepb.Figures, members []*schedulepb.Figures) string {
+	w := maintenance.WayBackOf(f, members)
+	free := "free " + bytesize.Text(w.Missing()) + " there"
+	if reason := f.FullDisk.KeepsBecause; w.Open() && reason != "" {
+		return free + ". It keeps its database, because " + reason
+	} else if w.Open() {
+		return "it is about to return by itself, because the database of another member fits on its disk"
 	}
-	return "delete keys, and look at the status again"
+	cure, ok := w.Cure()
+	switch {
+	case !ok && len(w.Holders) > 0:
+		return free + ". No compaction helps, because even an empty database would not leave the reserve"
+	case !ok:
+		return free
+	case cure.LacksDisk:
+		return free + ", or on the disks of the others, which have no room to shrink their files. If you cannot, " +
+			"delete keys, and look at the status again"
+	case cure.Step == room.DeleteKeys:
+		return free + ". No compaction helps, because the data alone is too large. If you cannot, delete keys, " +
+			"and look at the status again"
+	}
+	var ids []string
+	var revision, compacted int64
+	for _, m := range cure.Members {
+		ids = append(ids, fmt.Sprintf("%x", m.Member))
+		revision, compacted = max(revision, m.Revision), max(compacted, m.CompactRevision)
+	}
+	defrag := cmdline.Ctl("maintenance run defrag --member", strings.Join(ids, ","), "--follow")
+	if cure.Step == room.Defragment || revision <= compacted {
+		return fmt.Sprintf("%s, or shrink the files of the others with %s. It then returns by itself", free, defrag)
+	}
+	return fmt.Sprintf("%s. If you cannot, give up the history before revision %d with %s, then run %s. "+
+		"It then returns by itself", free, revision, cmdline.Ctl("compaction", fmt.Sprint(revision)), defrag)
 }

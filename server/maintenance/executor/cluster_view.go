@@ -134,7 +134,7 @@ func (v *clusterView) askNewMember(ctx context.Context, m membership.Member) *sc
 	f := AskFigures(ctx, v.peers, m)
 	if own := callFigures(ctx, v.peers, m.ID); own.FullDisk.GetForState() {
 		f.Name = own.Name
-		f.FullDisk = own.FullDisk
+		f.FullDisk, f.DiskFree, f.DiskNeeds = own.FullDisk, own.DiskFree, own.DiskNeeds
 		f.Unhealthy = "was added and has no room for the leader's database"
 	}
 	return f

@@ -65,6 +65,8 @@ type Member struct {
 
 	// UntilStopping returns a context with the values of ctx. It is canceled when this member stops, and not when ctx ends.
 	UntilStopping func(ctx context.Context) (context.Context, context.CancelFunc)
+	// GiveUp makes the member start again without its database. A quorum of the others has applied the log up to held.
+	GiveUp func(held uint64)
 	// Stopping is closed when this member starts to stop.
 	Stopping <-chan struct{}
 	// SecureClient performs the TLS handshake with the client port of a member that runs etcd.
@@ -141,6 +143,7 @@ type Executor struct {
 	plainLog  plainLogSwitch
 	plain     *plainSchedule
 	room      *nospace.RoomMaker
+	wayBack   *wayBack
 
 	// Plan starts these parts.
 	compactor   routine.Loop
@@ -172,7 +175,7 @@ func (m *Executor) Loops() []func(context.Context) {
 	loops := []func(context.Context){
 		m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader,
 		m.forecast, m.heal, m.logSettings,
-		m.repairSchedule, m.logAlone,
+		m.repairSchedule, m.logAlone, m.awaitWayBack,
 	}
 	loops = append(loops, m.room.Loops()...)
 	if compact := m.member.Compactor; compact != nil {

@@ -56,6 +56,7 @@ type memberFigures struct {
 	safety     *safety.Folder
 	account    func() *schedulepb.Account
 	room       *nospace.RoomMaker
+	wayBack    *wayBack                         // may be nil
 	forecast   atomic.Pointer[forecast.Warning] // nil if there is none
 	writesWait func() bool                      // see Member.WritesWait
 	logStall   func() error                     // see Member.LogStall
@@ -104,6 +105,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Time = m.clock().UnixNano()
 	reportDisks(f, disks, m.peers.RoomForState(raft.Applied))
 	reportSafety(f, disks, m.safety)
+	if m.wayBack != nil {
+		m.wayBack.describe(f)
+	}
 	f.Account = account
 	if warning := m.warning(); warning != nil && len(m.alarms.list()) == 0 {
 		f.Forecast = warning.Text

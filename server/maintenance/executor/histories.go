@@ -123,6 +123,14 @@ func (h histories) Members() []integrity.Member {
 func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) integrity.Answer {
 	ctx, cancel := context.WithTimeout(ctx, routine.ScanTimeout(hashTimeout, h.sizes().File))
 	defer cancel()
+	a := h.ask(ctx, m, rev)
+	a.Ambiguous = a.Err == nil && !a.Short && h.isAmbiguous(ctx, a.Hash)
+	return a
+}
+
+// ask is like Hash without the timeout. It also works on a member that is behind, because it does not look for
+// ambiguous hashes.
+func (h histories) ask(ctx context.Context, m integrity.Member, rev int64) integrity.Answer {
 	a := integrity.Answer{Member: m, Hash: integrity.Hash{Revision: rev}}
 	var resp *pb.HashKVResponse
 	if m.ID == h.id {
@@ -134,7 +142,6 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 	case a.Err == nil:
 		a.SetSums(resp.Hash, resp.HashWithBump)
 		a.Revision, a.CompactRevision = cmp.Or(rev, resp.HashRevision), resp.CompactRevision
-		a.Ambiguous = h.isAmbiguous(ctx, a.Hash)
 	case isFutureRevision(a.Err):
 		a.Err, a.Short = nil, true
 	case errors.Is(a.Err, errHealing):

@@ -75,6 +75,8 @@ func (m *Executor) openFigures() {
 		settings: of.Settings, compactions: m.compactions, own: m.figures,
 		etcd: &peers.EtcdCaller{Secure: of.SecureClient, Token: tokens.get},
 	}
+	m.wayBack = &wayBack{member: of, view: m.view, histories: m.histories}
+	m.figures.wayBack = m.wayBack
 }
 
 // openWorkers creates the workers, and starts the agent that calls them.

@@ -130,12 +130,9 @@ func TestCopyFitsIntoTheFreePages(t *testing.T) {
 		if err := writeMebibytes(t, leader, 24, 100*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
-		c.Compact(leader.Server().Revision())
-		leader.LeaveOnDisk(2 << 20)
 		absent.LeaveOnDisk(22 << 20)
 		absent.Launch()
 		time.Sleep(time.Minute) // the leader offers its state again and again
-		mentions(t, c, absent.Name+" cannot catch up", "upkeepctl maintenance run defrag --member")
 
 		// A comparison that waited for the member would keep the defragmentation from starting.
 		check := &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK}
@@ -146,7 +143,16 @@ func TestCopyFitsIntoTheFreePages(t *testing.T) {
 		if runs := leader.Maintenance().Runs; len(runs) != 1 || runs[0].State != schedulepb.Run_FAILED {
 			t.Errorf("the comparison has not failed yet: %v", runs)
 		}
-		c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG, Members: []uint64{leader.Server().ID()}})
+
+		resume := pauseMaintenance(t, leader)
+		if _, err := leader.Client().Compact(t.Context(), leader.Server().Revision()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second) // for the deletion
+		leader.LeaveOnDisk(2 << 20)
+		time.Sleep(time.Minute)
+		mentions(t, c, absent.Name+" cannot catch up", "upkeepctl maintenance run defrag --member")
+		resume() // the leader then takes this step by itself
 		c.WaitApplied()
 	})
 }
@@ -187,7 +193,8 @@ func TestNewMemberWithoutRoom(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		find(t, "("+added.Name+" cannot catch up.*upkeepctl compaction )", strings.Join(status.Problems, "\n"))
+		// It would lack its reserve even after a compaction.
+		find(t, "("+added.Name+" cannot catch up.*free [0-9.]+ MiB there$)", strings.Join(status.Problems, "\n"))
 		added.EmptyDisk()
 		added.WaitReady()
 	})
