@@ -74,7 +74,15 @@ func (p *playedStory) checkLeftBehind() {
 		return
 	}
 	revision := p.c.Leader().Server().Revision()
-	time.Sleep(time.Minute) // a member that has the space catches up meanwhile
+	for range 60 { // a member that has the space catches up meanwhile
+		time.Sleep(time.Second)
+		for _, m := range p.c.Members() {
+			if whyAgain(m) != nil {
+				m.Kill()
+				m.Restart()
+			}
+		}
+	}
 	for _, m := range p.c.Members() {
 		if m.Running() && m.Server().Revision() < revision {
 			status, _ := runAt(p.t, p.c, "maintenance status")

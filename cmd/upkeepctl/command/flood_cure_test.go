@@ -1,13 +1,15 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -15,15 +17,30 @@ import (
 
 func (p *floodedCluster) play() {
 	defer p.enlargeDisks()
+	defer func() { p.endOther() }()
 	p.fill()
 	p.happen()
+	if p.other.begins != "" && !p.settles(p.majorityWrites) {
+		p.followStatus() // it must give up no history in vain
+		p.endOther()     // the disk may be one that the quorum needs
+	}
 	// A member with a smaller disk than the others may not hold the data, as long as that stays.
 	p.cure("the flood", p.majorityWrites)
+	p.checkCalls()
+	if p.other.begins != "" {
+		p.followStatus()
+		p.endOther()
+	}
+	if p.dataFits() {
+		p.cure("the flood, for each member", p.allWrite)
+		p.checkAcknowledged()
+	}
+	p.completeUndo()
 	if p.replace == "full" {
 		p.cure("the flood, for a replacement", p.allWrite)
 		p.replaceMember(p.c.Member(p.replaced))
 	}
-	p.ctl("del --from-key a")
+	p.deleteKeys()
 	p.cure("the deletion of all keys", p.allWrite)
 	if p.replace == "emptied" {
 		p.replaceMember(p.c.Member(p.replaced))
@@ -33,83 +50,151 @@ func (p *floodedCluster) play() {
 
 // cure does what the status says until the cluster is well.
 func (p *floodedCluster) cure(after string, well func() bool) {
-	const rounds, pause = 5, 15 * time.Second
+	const rounds = 7
 	for range rounds {
-		if time.Sleep(pause); well() {
+		if p.settles(well) {
 			return
 		}
 		p.t.Logf("after %s:", after)
 		p.followStatus()
+		p.cutPower()
 	}
-	if time.Sleep(pause); !well() {
+	if !p.settles(well) {
 		p.t.Fatalf("after %s, the status does not bring writes back:\n%s", after, p.ctl("maintenance status"))
 	}
 }
 
-// followStatus takes each step that the status names, except those that need more space. A command may fail, because
-// the cluster has moved on since the status.
+// settles reports whether the cluster is well after a pause.
+func (p *floodedCluster) settles(well func() bool) bool {
+	p.pass(15 * time.Second)
+	return well()
+}
+
+// pass lets time pass, and does what the program does for a member that must start again.
+func (p *floodedCluster) pass(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		for _, m := range p.c.Members() {
+			if reason := whyAgain(m); reason != nil {
+				p.startAgain(m, reason)
+			}
+		}
+	}
+}
+
+// whyAgain returns the error of a member that has stopped in order to start again, or nil.
+func whyAgain(m *cluster.Member) error {
+	if s := m.Server(); s != nil && routine.Closed(s.Done()) && errors.Is(s.Err(), server.ErrStartAgain) {
+		return s.Err()
+	}
+	return nil
+}
+
+func (p *floodedCluster) startAgain(m *cluster.Member, reason error) {
+	p.t.Logf("%s starts again: %v", m.Name, reason)
+	if errors.As(reason, new(lifetime.NoRoomError)) {
+		p.checkGivenUp(m)
+	}
+	m.Kill()
+	m.Run()
+	if p.cut == "returning" {
+		time.Sleep(time.Duration(p.rng.Int64N(int64(50 * p.syncTime))))
+		m.Kill()
+		m.Run()
+	}
+}
+
+// cutPower cuts the power of any member, at most once in a story.
+func (p *floodedCluster) cutPower() {
+	if p.cut != "any" || p.rng.IntN(2) == 0 {
+		return
+	}
+	p.cut = ""
+	p.pass(time.Duration(p.rng.IntN(5000)) * time.Millisecond)
+	m := oneOf(p.rng, p.c.Members()...)
+	p.t.Logf("the power of %s fails", m.Name)
+	m.Kill()
+	m.Run()
+}
+
+// followStatus takes each step that the status names, except those that need more space.
 func (p *floodedCluster) followStatus() {
 	status := p.ctl("maintenance status")
-	for _, words := range commandsIn(p.t, status) {
-		if words[0] != "inspect" {
-			p.run(words...)
-		}
-	}
 	text := strings.Join(strings.Fields(status), " ")
-	if strings.Contains(text, "delete keys") {
-		p.ctl("del --from-key a")
-	}
-	for _, m := range p.c.Members() {
-		advises := func(problem string) bool {
-			return strings.HasPrefix(problem, "the disk of "+m.Name) && strings.Contains(problem, "replace the member")
+	var advised []string
+	for _, words := range commandsIn(p.t, status) {
+		line := strings.Join(words, " ")
+		if words[0] == "inspect" || slices.Contains(advised, line) {
+			continue
 		}
-		if slices.ContainsFunc(strings.Split(text, "Problem "), advises) && !p.replacing {
-			p.replaceMember(m)
+		advised = append(advised, line)
+		// A compaction that follows another one may find its revision compacted.
+		if code, out := p.run(words...); code != 0 && !strings.Contains(out, "has been compacted") {
+			p.t.Errorf("the printed command %q has failed: %s", line, out)
 		}
 	}
+	if len(advised) > 0 && slices.Equal(advised, p.advised) {
+		p.t.Errorf("the status repeats its advice: %q", advised)
+	}
+	p.advised = advised
 	if strings.Contains(text, "defragment each member that runs") {
 		for _, m := range p.c.Members() {
 			p.run("defrag", "--endpoints", m.ClientURL())
 		}
 	}
+	if strings.Contains(text, "delete keys") {
+		if p.dataFits() {
+			p.t.Errorf("the status advises a deletion, although each disk holds the data:\n%s", status)
+		}
+		p.deleteKeys()
+		return
+	}
+	for _, m := range p.c.Members() {
+		costsHistory := func(problem string) bool {
+			return strings.HasPrefix(problem, "the disk of "+m.Name) && strings.Contains(problem, "upkeepctl compaction")
+		}
+		// A program that grows takes the space that the member frees.
+		if slices.ContainsFunc(strings.Split(text, "Problem "), costsHistory) && p.other.then != "grows" {
+			p.checkReturns(m)
+		}
+	}
+}
+
+func (p *floodedCluster) deleteKeys() {
+	p.acknowledged, p.deletion = nil, 0
+	p.ctl("del --from-key a")
+}
+
+// leader returns the member that leads, or any member.
+func (p *floodedCluster) leader() *cluster.Member {
+	for _, m := range p.c.Members() {
+		if s := m.Server(); s != nil && !routine.Closed(s.Done()) && s.Leader() == s.ID() {
+			return m
+		}
+	}
+	return p.c.Members()[0]
 }
 
 // ctl runs a command with the endpoint of the leader, and returns its output.
 func (p *floodedCluster) ctl(line string) string {
-	at := p.c.Members()[0]
-	for _, m := range p.c.Members() {
-		if s := m.Server(); s != nil && s.Leader() == s.ID() {
-			at = m
-		}
-	}
-	return p.run(append(strings.Fields(line), "--endpoints", at.ClientURL())...)
-}
-
-func (p *floodedCluster) run(words ...string) string {
-	shell := &network{t: p.t, host: p.c.Network().Host("127.0.9.9")}
-	_, out, errOut := shell.run("", words...)
-	p.t.Logf("$ upkeepctl %s\n%s%s", strings.Join(words, " "), out, errOut)
+	_, out := p.run(append(strings.Fields(line), "--endpoints", p.leader().ClientURL())...)
 	return out
 }
 
-// writing returns the number of members through which a write succeeds, and whose databases commit.
-func (p *floodedCluster) writing() (members int) {
-	probe := []clientv3.Op{clientv3.OpPut("probe", strings.Repeat("v", 10_000))}
-	for _, m := range p.c.Members() {
-		if m.Running() && m.Server().Figures().CommitStalledFor == 0 && p.commits(m.Client(), probe, 5*time.Second) {
-			members++
-		}
-	}
-	return members
+func (p *floodedCluster) succeeds(line string) bool {
+	code, _ := p.run(append(strings.Fields(line), "--endpoints", p.leader().ClientURL())...)
+	return code == 0
 }
 
-func (p *floodedCluster) majorityWrites() bool { return p.writing() > len(p.c.Members())/2 }
-func (p *floodedCluster) allWrite() bool       { return p.writing() == len(p.c.Members()) }
+func (p *floodedCluster) run(words ...string) (code int, output string) {
+	shell := &network{t: p.t, host: p.c.Network().Host("127.0.9.9")}
+	code, out, errOut := shell.run("", words...)
+	p.t.Logf("$ upkeepctl %s\n%s%s", strings.Join(words, " "), out, errOut)
+	return code, out + errOut
+}
 
 // replaceMember replaces a member with an empty one that has an equal disk. The only member leaves last.
 func (p *floodedCluster) replaceMember(old *cluster.Member) {
-	p.replacing = true
-	defer func() { p.replacing = false }()
+	p.cut = "" // the new member is not started like the others
 	alone := p.members == 1
 	if !alone {
 		old.Kill()
@@ -119,7 +204,7 @@ func (p *floodedCluster) replaceMember(old *cluster.Member) {
 	p.t.Logf("a new member replaces %s", old.Name)
 	fresh := p.c.Prepare()
 	p.cure("the removal of a member", func() bool {
-		return strings.Contains(p.ctl("member add "+fresh.Name+" --learner --peer-urls "+fresh.PeerURL()), "added")
+		return p.succeeds("member add " + fresh.Name + " --learner --peer-urls " + fresh.PeerURL())
 	})
 	if alone {
 		fresh.SizeDisk(p.diskBytes)
@@ -128,11 +213,11 @@ func (p *floodedCluster) replaceMember(old *cluster.Member) {
 	}
 	fresh.SlowDisk(p.syncTime)
 	fresh.Launch()
-	revision := p.c.Members()[0].Server().Revision()
-	p.cure("the addition of a member", func() bool { return fresh.Running() && fresh.Server().Revision() >= revision })
+	revision := revisionOf(p.leader())
+	p.cure("the addition of a member", func() bool { return fresh.Running() && revisionOf(fresh) >= revision })
 	fresh.WaitReady()
 	promote := fmt.Sprintf("member promote %x", fresh.Server().ID())
-	p.cure("the start of a member", func() bool { return strings.Contains(p.ctl(promote), "promoted") })
+	p.cure("the start of a member", func() bool { return p.succeeds(promote) })
 	if alone {
 		p.c.MoveLeader(fresh)
 		p.c.RemoveMember(old)

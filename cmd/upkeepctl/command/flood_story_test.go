@@ -2,8 +2,11 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -42,6 +46,19 @@ type flood struct {
 	then     string // what happens to the full cluster before anyone looks at it
 	replace  string // when a member is replaced: while the disks are "full", or when they were "emptied"
 	replaced int    // its index
+
+	factors []int64 // of each disk, in the layout "unequal"
+	other   otherProgram
+	unread  bool   // whether a client begins a snapshot of the full cluster, and stops reading
+	cut     string // whose power fails during the cure: that of a member that is "returning", or of "any"
+	undo    bool   // whether the data is deleted before the flood, and brought back after it
+}
+
+// otherProgram takes the free space of the second member.
+type otherProgram struct {
+	begins string // "before", "during" or "after" the flood; "" if there is no such program
+	leaves int64  // the space that stays free
+	then   string // it "stays", "grows" into all space that becomes free, or "leaves" before the cure
 }
 
 func drawFlood(rng *rand.Rand) flood {
@@ -85,7 +102,28 @@ func drawFlood(rng *rand.Rand) flood {
 	if f.layout == "all share" {
 		f.diskBytes *= oneOf[int64](rng, 1, 2)
 	}
+	f.drawMishaps(rng)
 	return f
+}
+
+// drawMishaps draws what may leave one member behind, or hinder the cure.
+func (f *flood) drawMishaps(rng *rand.Rand) {
+	if f.members > 1 && rng.IntN(2) == 0 {
+		f.layout = "unequal"
+		for range f.members {
+			f.factors = append(f.factors, oneOf[int64](rng, 1, 1, 2, 2, 4, 8))
+		}
+		f.factors[rng.IntN(f.members)] = 1
+	}
+	if f.members > 1 && f.sharing() == 0 && rng.IntN(3) == 0 {
+		f.other = otherProgram{
+			begins: oneOf(rng, "before", "during", "after"), leaves: oneOf(rng, 0, int64(f.members)*8<<20),
+			then: oneOf(rng, "stays", "grows", "leaves"),
+		}
+	}
+	f.unread = rng.IntN(4) == 0
+	f.cut = oneOf(rng, "", "", "returning", "any")
+	f.undo = f.percent > 0 && rng.IntN(5) == 0
 }
 
 // floodedCluster is a cluster in which a flood happens.
@@ -94,17 +132,29 @@ type floodedCluster struct {
 	t        *testing.T
 	c        *cluster.Cluster
 	leaseIDs []clientv3.LeaseID
-	// replacing is set during a replacement, because the operator makes one at a time.
-	replacing bool
+	rng      *rand.Rand
+	clients  map[*cluster.Member]*clientv3.Client // see clientOf
+	everyone *clientv3.Client                     // has the endpoints of all first members
+
+	// acknowledged has the last key that each writer has written. It is nil once keys may have been deleted.
+	acknowledged *sync.Map
+	deletion     int64       // the revision to undo, or 0
+	advised      []string    // the commands of the last status that the operator has followed
+	endOther     func()      // ends the other program
+	crowded      atomic.Bool // whether it has begun, and has not ended
 }
 
 // floodTTL is the time to live of the leases, which outlasts the flood.
 const floodTTL = 5 * time.Minute
 
 func startFlood(t *testing.T, seed uint64) *floodedCluster {
-	f := drawFlood(rand.New(rand.NewPCG(seed, 4)))
+	rng := rand.New(rand.NewPCG(seed, 4))
+	f := drawFlood(rng)
 	t.Logf("%+v", f)
-	p := &floodedCluster{flood: f, t: t}
+	p := &floodedCluster{
+		flood: f, t: t, rng: rng, clients: map[*cluster.Member]*clientv3.Client{}, acknowledged: new(sync.Map),
+		endOther: func() {},
+	}
 	const segmentBytes = 64_000_000 // as outside of tests
 	p.c = cluster.Start(t, append(p.disks(),
 		cluster.Seed(seed), cluster.Members(f.members), cluster.LogSegments(segmentBytes),
@@ -112,6 +162,7 @@ func startFlood(t *testing.T, seed uint64) *floodedCluster {
 			c.AutoCompaction, c.Upkeep.RecoverNoSpace = f.retention, f.recovers
 		}))...)
 	p.c.MoveLeader(p.c.Member(0))
+	p.everyone = p.c.NewClient()
 	for _, m := range p.c.Members() {
 		m.SlowDisk(f.syncTime)
 	}
@@ -140,21 +191,36 @@ func (p *floodedCluster) disks() (options []cluster.Option) {
 		groups = append(groups, all[:sharing])
 	}
 	for _, group := range groups {
-		bytes := p.diskBytes
-		switch {
-		case p.layout == "one large" && group[0] == 0:
-			bytes *= 8
-		case p.layout == "one small" && group[0] != 1:
-			bytes += bytes / 2
-		}
-		options = append(options, cluster.Disk(bytes, group...))
+		options = append(options, cluster.Disk(p.diskOf(group[0]), group...))
 	}
 	return options
+}
+
+// diskOf returns the size of the disk of one of the first members.
+func (f flood) diskOf(member int) int64 {
+	switch {
+	case f.layout == "unequal":
+		return f.diskBytes * f.factors[member]
+	case f.layout == "one large" && member == 0:
+		return f.diskBytes * 8
+	case f.layout == "one small" && member != 1:
+		return f.diskBytes * 3 / 2
+	}
+	return f.diskBytes
 }
 
 // fill writes the data, and then floods the cluster until all writers are refused.
 func (p *floodedCluster) fill() {
 	p.writeData()
+	if p.undo {
+		resp, err := p.everyone.Delete(p.t.Context(), "data/", clientv3.WithPrefix())
+		if err == nil && resp.Deleted > 0 {
+			p.deletion = resp.Header.Revision
+		}
+	}
+	p.startOther("before", 0)
+	p.startOther("during", time.Duration(p.rng.IntN(3000))*time.Millisecond)
+	defer p.watchCalls()()
 	members := p.c.Members()
 	switch absent := members[len(members)-1]; p.absent {
 	case "stopped":
@@ -177,7 +243,7 @@ func (p *floodedCluster) fill() {
 	var written atomic.Int64
 	var writers sync.WaitGroup
 	for _, m := range members {
-		client := m.Client()
+		client := p.clientOf(m)
 		for writer := range p.writers {
 			writers.Go(func() {
 				for n, failures := 0, 0; failures < 3 && written.Load() < 3*p.diskBytes; n++ {
@@ -185,6 +251,7 @@ func (p *floodedCluster) fill() {
 					if failures++; p.commits(client, ops, p.deadline) {
 						failures = 0
 						written.Add(bytes)
+						p.acknowledged.Store(fmt.Sprint(m.Name, writer), string(ops[0].KeyBytes()))
 					}
 					time.Sleep(p.pause + time.Duration(failures)*100*time.Millisecond)
 				}
@@ -193,6 +260,57 @@ func (p *floodedCluster) fill() {
 	}
 	writers.Wait()
 	p.t.Logf("the flood has written %d MiB", written.Load()>>20)
+}
+
+// clientOf returns a client of one member, which outlasts its restarts.
+func (p *floodedCluster) clientOf(m *cluster.Member) *clientv3.Client {
+	if p.clients[m] == nil {
+		p.clients[m] = m.NewClient()
+	}
+	return p.clients[m]
+}
+
+// startOther starts the other program after a delay, if it begins at this moment.
+func (p *floodedCluster) startOther(moment string, delay time.Duration) {
+	if p.other.begins != moment {
+		return
+	}
+	m := p.c.Member(1)
+	file := filepath.Join(m.DataDir(), "other.log")
+	p.crowded.Store(true)
+	var program routine.Loop
+	program.Start(func(ctx context.Context) {
+		// The simulated disk counts the size of the file, which takes no real space.
+		for size, pause := int64(0), delay; routine.Sleep(ctx, pause) == nil; pause = time.Second {
+			size += max(0, p.diskOf(1)-m.DiskUsed()-p.other.leaves)
+			f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o600)
+			if err == nil {
+				err = errors.Join(f.Truncate(size), f.Close())
+			}
+			if err != nil {
+				p.t.Error(err)
+			}
+			if p.other.then != "grows" {
+				return
+			}
+		}
+	})
+	p.endOther = sync.OnceFunc(func() {
+		program.Stop()
+		p.crowded.Store(false)
+		_ = os.Remove(file) // the program may not have begun
+	})
+}
+
+// stopReading begins a snapshot, and reads no more than its beginning.
+func (p *floodedCluster) stopReading() {
+	ctx, cancel := context.WithCancel(p.t.Context())
+	p.t.Cleanup(cancel)
+	defer time.AfterFunc(10*time.Second, cancel).Stop()
+	// A connection of its own, because the unread data fills it.
+	if snapshot, err := p.c.Member(0).NewClient().Snapshot(ctx); err == nil {
+		p.t.Cleanup(func() { snapshot.Close() })
+	}
 }
 
 func (p *floodedCluster) writeData() {
@@ -240,6 +358,13 @@ func (p *floodedCluster) commits(client *clientv3.Client, ops []clientv3.Op, dea
 
 // happen plays what happens to the full cluster before the operator looks at it.
 func (p *floodedCluster) happen() {
+	p.startOther("after", 0)
+	if p.deletion > 0 {
+		p.ctl(fmt.Sprint("undo ", p.deletion)) // a full cluster interrupts it
+	}
+	if p.leases > 0 || p.then == "delete" {
+		p.acknowledged = nil
+	}
 	switch p.then {
 	case "delete":
 		p.ctl("del --prefix flood/")
@@ -250,7 +375,14 @@ func (p *floodedCluster) happen() {
 			m.Kill()
 		}
 		for _, m := range p.c.Members() {
-			m.Launch()
+			m.Run()
 		}
+	}
+	if p.unread {
+		p.stopReading()
+	}
+	if p.other.then == "leaves" {
+		time.Sleep(10 * time.Second)
+		p.endOther()
 	}
 }

@@ -1,0 +1,150 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// This file has what TestAnyFullDisk demands of a flooded cluster.
+
+// figuresOf returns the figures of a member, or nil if it does not run.
+func figuresOf(m *cluster.Member) *schedulepb.Figures {
+	if s := m.Server(); s != nil && !routine.Closed(s.Done()) {
+		return s.Figures()
+	}
+	return nil
+}
+
+func revisionOf(m *cluster.Member) int64 { return figuresOf(m).GetRevision() }
+
+// writing returns, for each member, whether a write through it succeeds, and its database commits.
+func (p *floodedCluster) writing() []bool {
+	probe := []clientv3.Op{clientv3.OpPut("probe", strings.Repeat("v", 10_000))}
+	writes := make([]bool, len(p.c.Members()))
+	var probes sync.WaitGroup
+	for i, m := range p.c.Members() {
+		if f, client := figuresOf(m), p.clientOf(m); f != nil && f.CommitStalledFor == 0 {
+			probes.Go(func() { writes[i] = p.commits(client, probe, 5*time.Second) })
+		}
+	}
+	probes.Wait()
+	return writes
+}
+
+func isMajority(writes []bool) bool {
+	return len(slices.DeleteFunc(slices.Clone(writes), func(w bool) bool { return !w })) > len(writes)/2
+}
+
+func (p *floodedCluster) majorityWrites() bool { return isMajority(p.writing()) }
+func (p *floodedCluster) allWrite() bool       { return !slices.Contains(p.writing(), false) }
+
+// checkCalls demands that no call of a client with all endpoints fails, if the same majority has taken writes for some
+// seconds, and still does afterwards. A refusal for lack of space is an answer, and the same at all endpoints.
+func (p *floodedCluster) checkCalls() {
+	before := p.writing()
+	if time.Sleep(10 * time.Second); !isMajority(before) || !slices.Equal(before, p.writing()) {
+		return
+	}
+	var failure error
+	for range 2 * p.members {
+		ctx, cancel := context.WithTimeout(p.t.Context(), 20*time.Second)
+		if _, err := p.everyone.Put(ctx, "probe", "v"); err != nil && !strings.Contains(err.Error(), "space exceeded") {
+			failure = err
+		}
+		cancel()
+	}
+	if failure != nil && slices.Equal(before, p.writing()) {
+		p.t.Errorf("a call with all endpoints has failed, although these members take writes: %v: %v", before, failure)
+	}
+}
+
+// watchCalls repeats checkCalls until stop is called.
+func (p *floodedCluster) watchCalls() (stop func()) {
+	for _, m := range p.c.Members() {
+		p.clientOf(m) // so that the goroutine only reads the map
+	}
+	var watch routine.Loop
+	watch.Start(func(ctx context.Context) {
+		for ctx.Err() == nil {
+			p.checkCalls()
+		}
+	})
+	return watch.Stop
+}
+
+// dataFits reports whether the smallest disk holds the data with a wide margin. It does not ask package reserve.
+func (p *floodedCluster) dataFits() bool {
+	f, members := figuresOf(p.leader()), int64(p.members)
+	data := f.GetAccount().GetPackedData()
+	// All members run on one machine, so each keeps room for the tombstones of all.
+	needed := 2*data + members*f.GetDiskNeeds().GetTombstones() + (members+2)*16<<20
+	return !p.crowded.Load() && p.sharing() == 0 && data > 0 && needed < p.diskBytes
+}
+
+// checkReturns demands that a member catches up without any further command, after history was given up for it.
+func (p *floodedCluster) checkReturns(m *cluster.Member) {
+	revision := revisionOf(p.leader())
+	for range 30 {
+		if p.pass(10 * time.Second); revisionOf(m) >= revision {
+			return
+		}
+	}
+	p.t.Errorf("the history was given up for %s, which has not returned:\n%s", m.Name, p.ctl("maintenance status"))
+}
+
+// checkGivenUp demands that a quorum of the others has all of a database that a stopped member has given up.
+func (p *floodedCluster) checkGivenUp(m *cluster.Member) {
+	file, err := backend.OpenFile(p.t.Context(), m.DatabaseFile()+".given-up")
+	if err != nil {
+		return // it has kept the database, or its program has continued
+	}
+	defer file.Close()
+	index, _ := file.Applied()
+	var have []bool
+	for _, other := range p.c.Members() {
+		if f := figuresOf(other); !f.GetIsLearner() {
+			have = append(have, f != nil && f.Applied >= index)
+		}
+	}
+	if !isMajority(have) {
+		p.t.Errorf("%s has given up its database at index %d, which these voters have: %v", m.Name, index, have)
+	}
+}
+
+// checkAcknowledged demands that each member has the last key of each writer.
+func (p *floodedCluster) checkAcknowledged() {
+	if p.acknowledged == nil {
+		return
+	}
+	for _, key := range p.acknowledged.Range {
+		for _, m := range p.c.Members() {
+			resp, err := p.clientOf(m).Get(p.t.Context(), key.(string), clientv3.WithCountOnly())
+			if err != nil || resp.Count != 1 {
+				p.t.Errorf("%s lacks the acknowledged key %.40s: %v", m.Name, key, err)
+			}
+		}
+	}
+}
+
+// completeUndo repeats the undo. It must succeed, unless its history is gone, or its keys do not fit.
+func (p *floodedCluster) completeUndo() {
+	if p.deletion == 0 || figuresOf(p.leader()).GetCompactRevision() >= p.deletion {
+		return
+	}
+	code, out := p.run("undo", fmt.Sprint(p.deletion), "--endpoints", p.leader().ClientURL())
+	if code != 0 && !strings.Contains(out, "space exceeded") && !strings.Contains(out, "compacted") {
+		p.t.Errorf("the undo cannot be completed: %s", out)
+	}
+	p.cure("the undo", p.majorityWrites)
+}
