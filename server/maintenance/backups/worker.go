@@ -39,6 +39,8 @@ type Config struct {
 	CatchUp func(context.Context) error
 	// HasLeader reports whether this member knows a leader.
 	HasLeader func() bool
+	// Ready is closed once this member serves clients.
+	Ready <-chan struct{}
 	// Scratch is a directory in which backups are restored to verify them. No other member may use it.
 	Scratch string
 	// Schedule is the replicated schedule. It contains the policy and, in its outcomes, the times of the last backups.
@@ -304,6 +306,9 @@ func (w *Worker) take(
 	ctx context.Context, r *backup.Repository, s maintenance.BackupSettings, task *schedulepb.Task,
 	report pace.ProgressFunc,
 ) (*backup.Manifest, error) {
+	if err := w.awaitReady(ctx); err != nil {
+		return nil, err
+	}
 	kind, reason, claim := backup.Full, task.Reason, w.claim(task)
 	if !s.Full {
 		why, err := w.fullDue(ctx, r, claim.Memory.Branch.Name, s.FullInterval)
@@ -324,6 +329,22 @@ func (w *Worker) take(
 		UsedBefore: slices.Contains(maintenance.KnownRepositories(w.cfg.Schedule.Now()), w.repositoryAt(s.Destination)),
 		Claim:      claim,
 	})
+}
+
+// readyTimeout is how long a backup waits for the start of its member. Other maintenance waits meanwhile.
+const readyTimeout = time.Minute
+
+// awaitReady waits until this member has compared itself with its backups, and serves clients. A backup of an old copy
+// would begin a new branch, and the next start would no longer find the later backups in its own.
+func (w *Worker) awaitReady(ctx context.Context) error {
+	select {
+	case <-w.cfg.Ready:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(readyTimeout):
+		return errors.New("this member does not serve clients yet")
+	}
 }
 
 // fullDue returns the reason why the next backup must be a full one, or "" if it may be incremental. It reads the repository, because the

@@ -100,6 +100,7 @@ func (m *Executor) openWorkers() {
 		Timeline: r.Timeline, Histories: m.histories, Pace: of.Pace, Logger: of.Logger,
 		Observer: of.Observer.Backups, Open: of.OpenBackups, Now: of.Clock,
 		Lineage: of.Lineage, CatchUp: of.Node.LinearizableRead, HasLeader: func() bool { return of.Node.Lead() != 0 },
+		Ready: of.Publication.Ready,
 	})
 	m.workers = &workers{
 		backend: r.Backend, store: r.Store, log: of.Log, schedule: m.schedule, alarms: m.alarms,

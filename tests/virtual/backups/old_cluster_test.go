@@ -9,8 +9,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// A supervisor repeats the start of old copies. Each time, they have a leader for a moment, which admits machines
-// without data. These must not serve either.
+// A supervisor repeats the start of old copies. Each time, they have a leader for a moment, which finds that a backup
+// is due, and admits machines without data. Neither may let them serve.
 func TestOldClusterStaysDownWhenItIsStartedAgain(t *testing.T) {
 	for name, emptied := range map[string]int{"all have old copies": 0, "one has no data": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -31,6 +31,7 @@ func TestOldClusterStaysDownWhenItIsStartedAgain(t *testing.T) {
 				for _, m := range r.c.Members()[:emptied] {
 					m.Wipe()
 				}
+				time.Sleep(time.Hour)
 				r.mustNotServeUnderSupervisor()
 				r.mount(volumes[1])
 				r.startAll()
