@@ -102,22 +102,34 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		MessageBytes:               s.limits.MessageBytes,
 		MessagesInFlight:           s.limits.MessagesInFlight,
 		Coalesce:                   s.cfg.CoalesceProposals,
-		// If a member was just added, or has switched from Upkeep to etcd, the membership does not show yet that it runs etcd. The
-		// transport already detects this when it connects.
-		PlainLog:        func() bool { return s.replica.Cluster.PlainLog() || s.transport.MeetsEtcd() },
-		CatchUpEntries:  s.cfg.SnapshotCatchUpEntries,
-		SnapshotEntries: s.cfg.SnapshotCount,
-		RequestTimeout:  s.cfg.RequestTimeout(),
-		SaveSnap:        s.snapFiles.Save,
-		LacksSnapFile:   s.dir.LacksSnapFile(s.disk.Files(), o.Recovered),
-		Logger:          s.logger,
-		Observer:        s.observers.Node(&s.replica),
+		PlainLog:                   s.needsPlainLog,
+		CatchUpEntries:             s.cfg.SnapshotCatchUpEntries,
+		SnapshotEntries:            s.cfg.SnapshotCount,
+		RequestTimeout:             s.cfg.RequestTimeout(),
+		SaveSnap:                   s.snapFiles.Save,
+		LacksSnapFile:              s.dir.LacksSnapFile(s.disk.Files(), o.Recovered),
+		Logger:                     s.logger,
+		Observer:                   s.observers.Node(&s.replica),
 	}
 	if s.like != nil {
 		cfg = s.like.Raft(cfg, s.space.Limit)
 	}
 	s.node, err = raftnode.Start(cfg)
 	return err
+}
+
+// needsPlainLog implements raftnode.Config.PlainLog.
+func (s *Server) needsPlainLog() bool {
+	// If a member was just added, or has switched from Upkeep to etcd, the membership does not show yet that it runs
+	// etcd. The transport already detects this when it connects.
+	if s.transport.MeetsEtcd() {
+		return true
+	}
+	// A request for a plain log stays in a snapshot. Restored members must raise their revision nevertheless, and do so
+	// before they publish themselves. Afterwards, they remove this entry from their logs like any other.
+	isPublished := func(m membership.Member) bool { return len(m.ClientURLs) > 0 }
+	cluster := s.replica.Cluster
+	return cluster.PlainLog() && (s.life.IsReady() || slices.ContainsFunc(cluster.Members(), isPublished))
 }
 
 func (s *Server) greeted(hello *peerpb.Hello) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -24,11 +25,16 @@ func restoreMember(t *testing.T, m *cluster.Member, file string, toRevision int6
 }
 
 func TestLateRestoredMemberKeepsTheRevision(t *testing.T) {
-	for name, plain := range map[string]bool{"own log": false, "plain log": true} {
-		t.Run(name, func(t *testing.T) {
+	for _, log := range []string{"own", "plain by flag", "plain by request"} {
+		t.Run(log, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				useRealisticDate()
-				c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.PlainLog = plain }))
+				c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.PlainLog = log == "plain by flag" }))
+				if log == "plain by request" {
+					request := &upkeeppb.SetPlainLogRequest{Plain: true}
+					_, err := c.Leader().UpkeepClient().SetPlainLog(t.Context(), request)
+					check(t, err)
+				}
 				file, began := filepath.Join(t.TempDir(), "snapshot"), time.Now()
 				c.Put("k", "saved")
 				c.Leader().Snapshot(file)
@@ -43,6 +49,11 @@ func TestLateRestoredMemberKeepsTheRevision(t *testing.T) {
 				c.Member(2).Restart()
 				if next := c.Put("k", "next"); first < revision.OfClock(began) || next != first+1 {
 					t.Errorf("got the revisions %d and %d, want %d or more", first, next, revision.OfClock(began))
+				}
+				for _, m := range c.Members() {
+					c.Wait("the log of "+m.Name+" to be "+log, func() bool {
+						return m.Server().Figures().PlainLog == (log != "own")
+					})
 				}
 			})
 		})
