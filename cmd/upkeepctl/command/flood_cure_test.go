@@ -60,6 +60,12 @@ func (p *floodedCluster) cure(after string, well func() bool) {
 		p.cutPower()
 	}
 	if !p.settles(well) {
+		for _, m := range p.c.Members() { // the status may not answer
+			f := figuresOf(m)
+			p.t.Logf("%s has applied %d of %d, in a file of %d bytes; its commit has waited for %v; its disk: %v",
+				m.Name, f.GetApplied(), f.GetCommit(), f.GetFile(),
+				time.Duration(f.GetCommitStalledFor()), f.GetFullDisk())
+		}
 		p.t.Fatalf("after %s, the status does not bring writes back:\n%s", after, p.ctl("maintenance status"))
 	}
 }
@@ -187,7 +193,16 @@ func (p *floodedCluster) succeeds(line string) bool {
 
 func (p *floodedCluster) run(words ...string) (code int, output string) {
 	shell := &network{t: p.t, host: p.c.Network().Host("127.0.9.9")}
-	code, out, errOut := shell.run("", words...)
+	var out, errOut string
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		code, out, errOut = shell.run("", words...)
+	}()
+	time.Sleep(time.Millisecond)
+	for !routine.Closed(done) {
+		p.pass(time.Millisecond) // the command may wait for a member that starts again
+	}
 	p.t.Logf("$ upkeepctl %s\n%s%s", strings.Join(words, " "), out, errOut)
 	return code, out + errOut
 }
