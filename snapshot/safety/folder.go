@@ -107,6 +107,7 @@ func (f *Folder) KeepHistory(name string) {
 	if size, spare := f.backend.Sizes().File, f.disk.DataShares().Spare; size > spare {
 		err = fmt.Errorf("the snapshot needs %d bytes, but the disk can spare only %d", size, max(spare, 0))
 	} else {
+		f.logger.Warn("saving the history before the recovery; the election waits for this", zap.Int64("bytes", size))
 		err = f.Save(context.Background(), name, SaveOptions{EvenIfDamaged: true})
 	}
 	if err != nil {
