@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/reserve"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/cluster/health"
 )
 
@@ -71,24 +72,30 @@ func (b *Boot) CloseAndGiveUp(held uint64) error {
 }
 
 // TakeBack makes a database that was given up the member's own again, for a start that cannot count on the others.
+// It returns an error unless the member then has a database, or a copy that the start installs.
 func (d Dir) TakeBack(files vfs.FS) error {
-	info, err := os.Lstat(d.givenUp())
-	if err != nil {
+	if !d.hasEmptiedGivenUp() {
+		return vfs.RenameDurably(files, d.givenUp(), d.DB)
+	}
+	log, err := wal.Load(files, d.WAL)
+	if err != nil || d.hasRecordedCopy(log) {
 		return err
 	}
-	if info.Size() == 0 {
-		return errors.New("this member has given up its database, because its disk was full, and has no other one " +
-			"yet: force the new cluster on another member, or restore a backup")
-	}
-	return vfs.RenameDurably(files, d.givenUp(), d.DB)
+	return errors.New("this member has given up its database, because its disk was full, and has no other one " +
+		"yet: force the new cluster on another member, or restore a backup")
+}
+
+func (d Dir) hasEmptiedGivenUp() bool {
+	info, err := os.Lstat(d.givenUp())
+	return err == nil && info.Size() == 0
 }
 
 // removeGivenUp ends the return. Call it only after CheckDirectory has found another source of the state.
 func (d Dir) removeGivenUp() error { return os.RemoveAll(d.givenUp()) }
 
 // hasRecordedCopy reports whether the WAL continues from a received database, which a start installs.
-func (r *rebuild) hasRecordedCopy() bool {
-	_, err := os.Stat(r.dir.transferred(r.log.Snapshot.GetIndex()))
+func (d Dir) hasRecordedCopy(log *wal.Recovered) bool {
+	_, err := os.Stat(d.transferred(log.Snapshot.GetIndex()))
 	return err == nil
 }
 

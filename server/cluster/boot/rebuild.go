@@ -125,7 +125,7 @@ func (r *rebuild) open(listen Listen, step rebuildStep) error {
 	if err := r.loadLog(); err != nil {
 		return err
 	}
-	if r.gaveUp && r.hasRecordedCopy() {
+	if r.gaveUp && r.dir.hasRecordedCopy(r.log) {
 		return nil
 	}
 	contacts, err := r.contactsOf()

@@ -323,21 +323,56 @@ func TestStuckMemberKeepsItsDatabaseWithoutAQuorumOfOthers(t *testing.T) {
 	})
 }
 
+func (s *stuckStory) makeOthersDiffer() {
+	s.t.Helper()
+	pauseMaintenance(s.t, s.leader) // or the leader's own comparison would raise an alarm first
+	s.put("precious")
+	time.Sleep(time.Second) // until it is in the file
+	// Without its checksums, the member does not notice.
+	s.second.Kill()
+	_ = os.Remove(filepath.Join(filepath.Dir(s.second.DatabaseFile()), "index.checkpoint")) // there may be none
+	s.second.DamageValue("precious")
+	s.second.Launch()
+}
+
 func TestStuckMemberKeepsItsDatabaseIfTheOthersDiffer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startStuck(t)
 		s.shrinkOthers()
-		pauseMaintenance(t, s.leader) // or the leader's own comparison would raise an alarm first
-		s.put("precious")
-		time.Sleep(time.Second) // until it is in the file
-		// Without its checksums, the member does not notice.
-		s.second.Kill()
-		_ = os.Remove(filepath.Join(filepath.Dir(s.second.DatabaseFile()), "index.checkpoint")) // there may be none
-		s.second.DamageValue("precious")
-		s.second.Launch()
+		s.makeOthersDiffer()
 		s.stuck.Run()
 		s.awaitProblem("It keeps its database, because the histories of the others differ")
 		s.checkKept()
 		s.stuck.Kill() // so that the checks at the end do not wait for it
+	})
+}
+
+// The others are lost for good when the WAL has recorded the copy, which is not in place yet.
+func TestForcedStartUsesTheRecordedCopy(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startStuck(t, cluster.LosePages())
+		db, received := s.stuck.DatabaseFile(), ""
+		failed := s.stuck.CutPowerAt(0, func(string) bool {
+			if found, _ := filepath.Glob(filepath.Join(filepath.Dir(db), "*.snap.db")); len(found) > 0 {
+				received = found[0]
+			}
+			return exists(s.givenUp()) && exists(db)
+		})
+		s.compact()
+		s.c.WaitFor(10*time.Minute, "the power cut", func() bool { return routine.Closed(failed) })
+		for _, m := range s.c.Members() {
+			m.Kill()
+		}
+		if !exists(received) { // the last rename may have survived
+			if err := os.Rename(db, received); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.stuck.SizeDisk(0)
+		s.stuck.Reconfigure(func(c *config.Config) { c.ForceNewCluster = true })
+		s.stuck.Restart()
+		if resp, err := s.stuck.Client().Get(t.Context(), "last"); err != nil || resp.Count != 1 {
+			t.Errorf("the key is %v, %v", resp, err)
+		}
 	})
 }
