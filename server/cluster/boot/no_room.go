@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/cluster/health"
+	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
 )
 
 // A member whose disk has no room to continue gives up its database, and copies that of another member; see
@@ -97,6 +98,23 @@ func (d Dir) removeGivenUp() error { return os.RemoveAll(d.givenUp()) }
 func (d Dir) hasRecordedCopy(log *wal.Recovered) bool {
 	_, err := os.Stat(d.transferred(log.Snapshot.GetIndex()))
 	return err == nil
+}
+
+// sourcesWithRoom is like sources, and also makes room for the copy. The old database stays until there is a source,
+// because the others may have come to differ since it was given up. Afterwards the room is checked first, so that they
+// do not compute hashes all the time while this member waits for space.
+func (r *rebuild) sourcesWithRoom(ctx context.Context) ([]integrity.Member, error) {
+	if r.dir.hasEmptiedGivenUp() {
+		if err := r.makeRoom(ctx); err != nil {
+			return nil, err
+		}
+		return r.sources(ctx)
+	}
+	sources, err := r.sources(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return sources, r.makeRoom(ctx)
 }
 
 // makeRoom frees the space of the database that was given up, if another member has a sound state from which the WAL

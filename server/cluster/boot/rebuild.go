@@ -312,12 +312,11 @@ func (r *rebuild) fetch(ctx context.Context, contacts [][]string) (peers.Image, 
 		return peers.Image{}, err
 	}
 	r.transport.AwaitNames(ctx)
+	find := r.sources
 	if r.gaveUp {
-		if err := r.makeRoom(ctx); err != nil {
-			return peers.Image{}, err
-		}
+		find = r.sourcesWithRoom
 	}
-	sources, err := r.sources(ctx)
+	sources, err := find(ctx)
 	if err != nil {
 		return peers.Image{}, err
 	}

@@ -347,6 +347,27 @@ func TestStuckMemberKeepsItsDatabaseIfTheOthersDiffer(t *testing.T) {
 	})
 }
 
+// Much may happen between the rename and the next start. The content stays until another member can replace it.
+func TestGivenUpDatabaseStaysWhileTheOthersDiffer(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startStuck(t)
+		s.shrinkOthers()
+		if err := os.Rename(s.stuck.DatabaseFile(), s.givenUp()); err != nil {
+			t.Fatal(err)
+		}
+		s.makeOthersDiffer()
+		s.stuck.Run()
+		time.Sleep(time.Minute)
+		if info, err := os.Stat(s.givenUp()); err != nil || info.Size() < oldMiB<<20 {
+			t.Errorf("the content is gone, although no member can give a copy: %v", err)
+		}
+		s.stuck.Kill()
+		if err := os.Rename(s.givenUp(), s.stuck.DatabaseFile()); err != nil { // for the checks at the end
+			t.Fatal(err)
+		}
+	})
+}
+
 // The others are lost for good when the WAL has recorded the copy, which is not in place yet.
 func TestForcedStartUsesTheRecordedCopy(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
