@@ -22,8 +22,10 @@ import (
 // IsStuck reports whether a full disk keeps a member from applying entries.
 func IsStuck(f *schedulepb.Figures) bool {
 	d := f.FullDisk
-	return d != nil && (d.ForState || d.LeftBehind || f.CommitStalledFor > 0 || f.LogStalledFor > 0)
+	return d != nil && (d.ForState || d.LeftBehind || isStalled(f))
 }
+
+func isStalled(f *schedulepb.Figures) bool { return f.CommitStalledFor > 0 || f.LogStalledFor > 0 }
 
 // WayBack says what a stuck member needs.
 type WayBack struct {
@@ -81,9 +83,11 @@ func (w WayBack) tooLarge() []*schedulepb.Figures {
 // the copy.
 func (w WayBack) Open() bool { return len(w.Holders) > 0 && len(w.tooLarge()) == 0 }
 
-// GivesUp reports whether the member must give up its database now. It keeps it if each copy fits beside it.
+// GivesUp reports whether the member must give up its database now. It keeps it if each copy fits beside it, unless its
+// own writes are stalled: the leader sends no state to a member that only has to store or apply the log.
 func (w WayBack) GivesUp() bool {
-	return w.Open() && slices.ContainsFunc(w.Holders, func(h *schedulepb.Figures) bool { return !w.fitsBeside(h.File) })
+	needsPlace := func(h *schedulepb.Figures) bool { return !w.fitsBeside(h.File) }
+	return w.Open() && (isStalled(w.stuck) || slices.ContainsFunc(w.Holders, needsPlace))
 }
 
 // Missing returns the space to free on the disk of the member, while the way back is not open.

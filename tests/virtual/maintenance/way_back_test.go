@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -395,5 +396,34 @@ func TestForcedStartUsesTheRecordedCopy(t *testing.T) {
 		if resp, err := s.stuck.Client().Get(t.Context(), "last"); err != nil || resp.Count != 1 {
 			t.Errorf("the key is %v, %v", resp, err)
 		}
+	})
+}
+
+// The files of the others fit beside the member's own, but its next commit does not. It has the whole log, so the
+// leader sends it no state.
+func TestMemberReturnsFromACommitThatDoesNotFit(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, withoutRecovery())
+		s := &stuckStory{t: t, c: c, leader: c.Member(0), second: c.Member(1), stuck: c.Member(2)}
+		c.MoveLeader(s.leader)
+		s.id = s.stuck.Server().ID()
+		s.stuck.Stop()
+		s.stuck.Run() // so that it starts again by itself
+		c.WaitFor(time.Minute, "the start", s.isBack)
+		s.put("first")
+		if err := writeMebibytes(t, s.leader, oldMiB, 100*time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // until it is in the file
+		s.stuck.Stall(stall.Commit, time.Hour)
+		if err := writeMebibytes(t, s.leader, 40, 10*time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+		s.put("last")
+		s.stuck.SizeDisk(s.stuck.DiskUsed() + 12<<20)
+		s.stuck.EndStalls()
+		s.awaitProblem("cannot commit.*upkeepctl compaction ")
+		s.compact()
+		s.checkReturn()
 	})
 }
