@@ -70,7 +70,9 @@ func UntilClockPasses(rev int64, now time.Time) time.Duration {
 // IsOfOtherHistory reports whether a client must have got rev from the other side of a split brain, and not from the
 // store whose revision is current. That is so if rev is far ahead, and if a recovery has raised one of the two.
 func IsOfOtherHistory(rev, current int64, now time.Time) bool {
-	if rev-current < shortBump || rev > LastRestored {
+	// Two recoveries of one cluster are more than 100 ms apart. A client that awaits the future on purpose is closer.
+	const farAhead = 100 * perMillisecond
+	if rev-current < farAhead || rev > LastRestored {
 		return false
 	}
 	const skew = 24 * time.Hour

@@ -55,7 +55,7 @@ func TestIsOfOtherHistory(t *testing.T) {
 		want         bool
 	}{
 		"the other side was forced":     {clock, 7, true},
-		"both sides were forced":        {clock, OfClock(someDay.Add(-time.Minute)), true},
+		"both sides were forced":        {clock, OfClock(someDay.Add(-time.Second)), true},
 		"both had no clock":             {2 * DefaultBump, DefaultBump + 7, true},
 		"the near future":               {clock + 1000, clock, false},
 		"the past":                      {7, clock, false},

@@ -126,6 +126,10 @@ func (w *witness) write(ctx context.Context, client *clientv3.Client, list *[]st
 		if w.events == nil {
 			w.watch(revision)
 		}
+		// The setup of an example may force the cluster. Its clients then start over.
+		if list == &w.atRisk && !w.await(key, patience) && w.cancelled != nil {
+			w.watch(revision)
+		}
 		if !w.await(key, patience) {
 			return fmt.Errorf("before the procedure, the watcher has not seen %s: %v", key, w.cancelled)
 		}
