@@ -9,7 +9,9 @@ import (
 
 // AllocatesAhead reports whether a write after the end of f takes more space than it needs. XFS reserves up to the size
 // of the file again. It returns this space when the disk is full, but until then does not report it as free.
-func AllocatesAhead(f *os.File) bool {
+func AllocatesAhead(f *os.File) bool { return isOnXFS(f) }
+
+func isOnXFS(f *os.File) bool {
 	var st unix.Statfs_t
 	return unix.Fstatfs(int(f.Fd()), &st) == nil && uint32(st.Type) == unix.XFS_SUPER_MAGIC
 }

@@ -19,6 +19,9 @@ func DataEnd(File) (end int64, ok bool) { return 0, false }
 // OverwritingOf returns InPlace, because only the file systems of Linux are recognized.
 func OverwritingOf(string) Overwriting { return InPlace }
 
+// Unshare has no effect on this system.
+func Unshare(*os.File, int64) error { return nil }
+
 // Forget has no effect on this system.
 func Forget([]byte, func(time.Duration)) {}
 

@@ -42,6 +42,7 @@ func (b *Boot) openBackend(ctx context.Context) error {
 		b.Logger.Warn("corrected the members in the database, because they did not match the log", zap.String("file", b.dir.DB))
 		b.corrections, b.walked = nil, nil
 	}
+	b.unshareDatabase()
 	cfg := b.Database
 	cfg.InPlace = b.beforeSwap
 	cfg.Path, cfg.Walked, b.walked = b.dir.DB, b.walked, nil

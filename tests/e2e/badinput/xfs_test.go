@@ -3,13 +3,16 @@
 package badinput
 
 import (
+	"fmt"
 	"io"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
@@ -52,4 +55,26 @@ func TestLargeFilesOnXFS(t *testing.T) {
 		_, err := db.Defrag(t.Context(), backend.DefragOptions{Progress: func(string, int64, int64) { look() }})
 		return err
 	})
+}
+
+// A copy on XFS takes no space until the original is overwritten. A start must take this space at once, where the
+// reserve sees it.
+func TestStartSeparatesTheDatabaseFromItsCopy(t *testing.T) {
+	longrun.Only(t)
+	const mebibytes = 40
+	disk := newLoopDisk(t, "xfs", 1024)
+	m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t))
+	for i := range mebibytes {
+		_, err := m.Client().Put(t.Context(), fmt.Sprint(i), text(1<<20))
+		check(t, err)
+	}
+	m.Stop()
+	database := filepath.Join(m.DataDir, "member", "snap", "db")
+	check(t, exec.Command("cp", "--reflink=always", database, filepath.Join(disk.dir, "copy")).Run())
+	before := disk.free()
+	m.Restart()
+	m.Stop()
+	if taken := (before - disk.free()) >> 20; taken < mebibytes {
+		t.Errorf("the start has taken only %d MiB", taken)
+	}
 }
