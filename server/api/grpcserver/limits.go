@@ -48,8 +48,9 @@ const (
 )
 
 var (
-	errLargeHeaders = status.Errorf(codes.ResourceExhausted, "the metadata of the call is larger than %d bytes", MaxHeaderBytes)
-	errStalled      = status.Error(codes.Unavailable, "the client took too long to send its large request")
+	errLargeHeaders = status.Errorf(codes.ResourceExhausted,
+		"the metadata of the call is larger than %d bytes", MaxHeaderBytes)
+	errStalled = status.Error(codes.Unavailable, "the client took too long to send its large request")
 )
 
 // mustPauseLocked reports whether the reader must wait before it reads more from the client.

@@ -29,7 +29,8 @@ func TestLateRestoredMemberKeepsTheRevision(t *testing.T) {
 		t.Run(log, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				useRealisticDate()
-				c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.PlainLog = log == "plain by flag" }))
+				hasFlag := log == "plain by flag"
+				c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.PlainLog = hasFlag }))
 				if log == "plain by request" {
 					request := &upkeeppb.SetPlainLogRequest{Plain: true}
 					_, err := c.Leader().UpkeepClient().SetPlainLog(t.Context(), request)
