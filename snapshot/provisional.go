@@ -40,7 +40,8 @@ func (p *RestorePlan) noteProvisional(tx *bolt.Tx) error {
 		}
 		return nil
 	}
-	note, err := json.Marshal(Provisional{Revision: p.bumpedRevision(), Used: p.options.Used})
+	rev := p.bumpedRevision(lastUsed(p.history))
+	note, err := json.Marshal(Provisional{Revision: rev, Used: p.options.Used})
 	if err != nil {
 		return err
 	}
