@@ -157,9 +157,9 @@ func (c *conn) onTrailers(stream uint32, isLast bool) error {
 	switch k := c.calls[stream]; {
 	case k == nil && (stream%2 == 0 || slices.ContainsFunc(c.headers.fields, hpack.HeaderField.IsPseudo)):
 		return violation{http2.ErrCodeProtocol, "a new stream must have an odd number that is higher than those before"}
-	case k == nil:
+	case k == nil && isLast:
 		return nil // the trailers were on their way when the server reset the stream (RFC 9113, section 5.1)
-	case !isLast && !k.in.ended:
+	case k == nil, !isLast && !k.in.ended:
 		return http2.StreamError{StreamID: stream, Code: http2.ErrCodeProtocol}
 	default:
 		return k.receiveLocked(nil, 0, true)
