@@ -447,12 +447,14 @@ func TestSilentClient(t *testing.T) {
 // slowKV is a store whose reads take long.
 type slowKV struct {
 	measured
-	reading *atomic.Int64
+	reading *atomic.Int64 // counts the reads without a reservation
 	done    <-chan struct{}
 }
 
 func (s slowKV) EncodedRange(ctx context.Context, r *pb.RangeRequest, maxBytes int64, add func([]byte)) (*pb.RangeResponse, error) {
-	s.reading.Add(1)
+	if maxBytes == largeBytes { // a read with a reservation has a higher limit
+		s.reading.Add(1)
+	}
 	<-s.done
 	return s.measured.EncodedRange(ctx, r, maxBytes, add)
 }
@@ -476,9 +478,8 @@ func TestManySmallReads(t *testing.T) {
 		}
 		synctest.Wait()
 		// The other requests are treated like large ones: each reserves memory, and needs a processor.
-		const reservedBytes = 2 * (largeBytes + largeBytes/8) // doubled, because memory is plentiful
 		stats := deps.Budget.Stats()
-		if n := slow.reading.Load() - stats.Answers/reservedBytes; n != stats.Total/10/largeBytes {
+		if n := slow.reading.Load(); n != stats.Total/10/largeBytes || stats.Answers == 0 {
 			t.Errorf("%d responses are read without a reservation, want a tenth of the budget: %+v", n, stats)
 		}
 		close(done)
