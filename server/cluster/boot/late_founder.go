@@ -34,7 +34,7 @@ func WouldFound(ctx context.Context, cfg *config.Config) bool {
 // clients, and that a founder without data can enter. That is so in two cases:
 //
 //   - The founder is late: the cluster lists it, but it has never run. A restored cluster does not count, because
-//     its first entries equal those of a founder, which would therefore never get the restored data.
+//     its first entries equal those of a founder, so raft would send it none of the restored data.
 //   - It has lost its data, and a majority answers without it. With fewer, the founders without data could be a
 //     majority themselves.
 //
