@@ -41,7 +41,8 @@ func TestFaultsOfRequests(t *testing.T) {
 		}
 		Put(t, client, key)
 	}
-	HasLines(t, Do(t, c, "timeline"), `put k/lost-answer="" -> error: etcdserver: request timed out \[fault: lost-answer; it was applied\]$`)
+	HasLines(t, Do(t, c, "timeline"),
+		`put k/lost-answer="" on m\d -> error: etcdserver: request timed out \[fault: lost-answer; it was applied\]$`)
 	Refused(t, c, "fail hang client=b", "the clients are a")
 	Refused(t, c, "fail hang member=4", "there is no member 4")
 }

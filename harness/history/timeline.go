@@ -46,6 +46,8 @@ type moment struct {
 	// member has received the request, and has proposed it as the command with this ID, unless the ID is 0.
 	member  string
 	command uint64
+	// failedOn lists the members on which the request and its repetitions have failed.
+	failedOn []string
 	// inDoubt is set if the answer does not say whether the write was applied. applied is zero until it was.
 	inDoubt bool
 	applied time.Time
@@ -106,6 +108,8 @@ type Answer struct {
 	Text string
 	// Wrote is set if the request has written keys without a fault.
 	Wrote bool
+	// FailedOn is the member to name in the line of a failed request, or "".
+	FailedOn string
 	// InDoubt is set for an error such as a timeout, after which a write may still be applied.
 	InDoubt bool
 }
@@ -121,9 +125,15 @@ func (t *Timeline) RequestTo(member, who, what string) (answered func(Answer)) {
 		if m.inDoubt = answer.InDoubt && m.command != 0; !m.inDoubt {
 			delete(t.proposed, m.command)
 		}
+		line := m
 		if n := len(t.moments); n > 1 && t.moments[n-1] == m && m.repeats(t.moments[n-2]) {
-			t.moments[n-2].times++
+			line = t.moments[n-2]
+			line.times++
 			t.moments = t.moments[:n-1]
+		}
+		if answer.FailedOn != "" && !slices.Contains(line.failedOn, answer.FailedOn) {
+			line.failedOn = append(line.failedOn, answer.FailedOn)
+			slices.Sort(line.failedOn)
 		}
 		if m.wrote = answer.Wrote && m.took < slowWrite; m.wrote {
 			t.foldLocked()
@@ -206,8 +216,14 @@ func (t *Timeline) Text() string {
 			fmt.Fprintf(&b, "\n%10s  %-*s  (%s)", "", width, m.who, english.Plural(m.folded, "more write", ""))
 		}
 		fmt.Fprintf(&b, "\n%10s  %-*s  %s", seconds(m.at.Sub(t.begin)), width, m.who, m.what)
+		if len(m.failedOn) > 0 {
+			b.WriteString(" on " + strings.Join(m.failedOn, ","))
+		}
 		if m.open {
 			b.WriteString(" -> no answer yet")
+			if m.member != "" {
+				b.WriteString(" from " + m.member)
+			}
 		} else if m.answer != "" {
 			b.WriteString(" -> " + m.answer)
 			if m.routine && m.took >= time.Millisecond {

@@ -57,6 +57,21 @@ func TestTimelineNamesTheMemberOfAWatcher(t *testing.T) {
 	HasLines(t, Do(t, c, "timeline"), `watch prefix cfg/ on m2$`, `cut 2 -> m2 `)
 }
 
+func TestTimelineNamesTheMembersOfFailedRequests(t *testing.T) {
+	c, _ := Start(t, Frozen)
+	for _, member := range []int{3, 2, 3} {
+		if _, err := ConnectTo(t, c, member).Get(Request(t), "k", clientv3.WithRev(100)); err == nil {
+			t.Fatal("a future revision was read")
+		}
+	}
+	Count(t, ConnectTo(t, c, 1), "k")
+	HasLines(t, Do(t, c, "timeline"), `get k on m2,m3 -> error: .* \(3 times\)$`, `get prefix k -> nothing$`)
+
+	var line history.Timeline
+	line.RequestTo("m2", "a", "put k")
+	HasLines(t, line.Text(), `put k -> no answer yet from m2$`)
+}
+
 // TestTimelineMarksWritesThatOutliveTheirTimeout lets the same put time out twice. The next leader overwrites the first
 // one. The second one waits for slow disks.
 func TestTimelineMarksWritesThatOutliveTheirTimeout(t *testing.T) {
@@ -79,8 +94,8 @@ func TestTimelineMarksWritesThatOutliveTheirTimeout(t *testing.T) {
 	if version := Must(client.Get(Request(t), "job")).Kvs[0].Version; version != 1 {
 		t.Fatalf("%d puts were applied", version)
 	}
-	HasLines(t, Do(t, c, "timeline"), `put job=1 -> error: .*, after [\d.]+s$`,
-		`slow-disk 3 .*\n.*put job=1 -> error: .*, after [\d.]+s \[it was applied, at [\d.]+s\]$`)
+	HasLines(t, Do(t, c, "timeline"), `put job=1 on m1 -> error: .*, after [\d.]+s$`,
+		`slow-disk 3 .*\n.*put job=1 on m1 -> error: .*, after [\d.]+s \[it was applied, at [\d.]+s\]$`)
 }
 
 // TestTimelineBlamesOnlyAFrozenClock waits as long in a test with a running clock as in one that has frozen it.
