@@ -17,13 +17,13 @@ import (
 
 // fixture builds a database like that of a server, entry by entry.
 type fixture struct {
-	t    *testing.T
+	t    testing.TB
 	path string
 	db   *bolt.DB
 	rev  int64
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t testing.TB) *fixture {
 	t.Helper()
 	f := &fixture{t: t, path: filepath.Join(t.TempDir(), "db"), rev: 1}
 	db, err := bolt.Open(f.path, 0o600, &bolt.Options{NoFreelistSync: true, NoSync: true})

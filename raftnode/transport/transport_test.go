@@ -19,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/buffers"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+	"github.com/upkeep-kv/upkeep/tests/support/proctime"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -311,14 +312,15 @@ func BenchmarkSend(b *testing.B) {
 	out := &outBatch{messages: []*raftpb.Message{m, m, m, m}}
 	in := new(inBatch)
 	b.ReportAllocs()
-	for b.Loop() {
-		encoded, err := codec{new(buffers.Pool)}.Marshal(out)
+	c := codec{new(buffers.Pool)}
+	proctime.Loop(b, nil, func() {
+		encoded, err := c.Marshal(out)
 		if err == nil {
-			err = codec{new(buffers.Pool)}.Unmarshal(encoded, in)
+			err = c.Unmarshal(encoded, in)
 		}
 		if err != nil {
 			b.Fatal(err)
 		}
 		encoded.Free()
-	}
+	})
 }

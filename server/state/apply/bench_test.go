@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/tests/support/proctime"
 )
 
 // BenchmarkSaturated decodes and applies puts of random keys without a pause, and commits them to the database. It has no clients, log or
@@ -44,8 +45,6 @@ func BenchmarkSaturated(b *testing.B) {
 		}
 	}
 	applyAll() // creates the keys
-	for b.Loop() {
-		applyAll()
-	}
+	proctime.Loop(b, nil, applyAll)
 	b.ReportMetric(float64(b.N*keys)/b.Elapsed().Seconds(), "puts/s")
 }
