@@ -55,7 +55,7 @@ func TestChunksFit(t *testing.T) {
 			before := b.Sizes().File
 			closeAndCheck(t, b)
 			b = open(t, Config{
-				Path: b.Path(), NoSync: true, QuotaBytes: before + c.belowQuota,
+				Path: b.Path(), NoSync: true, Quota: func() int64 { return before + c.belowQuota },
 				FreeBytes: func(string) (int64, error) { return c.onDisk, nil },
 			})
 			defer closeAndCheck(t, b)

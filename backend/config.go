@@ -44,10 +44,9 @@ type Config struct {
 
 	// Pace limits the speed of defragmentations, snapshots and hashes. If it is nil, they run at full speed.
 	Pace *pace.Governor
-	// QuotaBytes, if positive, is the size that the file should not reach. The backend refuses no write. But the less
-	// room is left, the more time Pace gives to tasks that free pages; see also AwaitRoom.
-	QuotaBytes int64
-	// Quota, if set, takes the place of QuotaBytes for a quota that can change. It must not block.
+	// Quota returns the size that the file should not reach, or 0 (the default) for none. It must not block. The
+	// backend refuses no write. But the less room is left, the more time Pace gives to tasks that free pages; see also
+	// AwaitRoom.
 	Quota func() int64
 	// InPlace, if set, is called before the file next is renamed to Path. An error prevents this.
 	InPlace func(next string) error
@@ -112,7 +111,7 @@ func (c *Config) setDefaults() {
 		c.FreeBytes = vfs.FreeBytes
 	}
 	if c.Quota == nil {
-		c.Quota = func() int64 { return c.QuotaBytes }
+		c.Quota = func() int64 { return 0 }
 	}
 	if c.rename == nil {
 		c.rename = disk.Rename

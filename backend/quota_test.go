@@ -9,7 +9,7 @@ import (
 // of the remaining space.
 func TestRoomOfAFullDatabase(t *testing.T) {
 	const quota = 8 << 20
-	b := open(t, Config{NoSync: true, QuotaBytes: quota})
+	b := open(t, Config{NoSync: true, Quota: func() int64 { return quota }})
 	defer closeAndCheck(t, b)
 	for i := 2; b.Sizes().File < quota*96/100; i++ {
 		if put(b, i, strings.Repeat("v", 1000)); i%50 == 0 {

@@ -75,7 +75,7 @@ func (w *WriteTxn) Put(key, value []byte, lease int64) (prevLease, rev int64) {
 	at := revision.Revision{Main: w.main, Sub: int64(len(w.changes))}
 	kv := &mvccpb.KeyValue{Key: key, ModRevision: w.main, Value: value, Lease: lease}
 	var size int
-	_, _, prevLease = w.store.index.PutSized(key, at, lease, func(created, version int64) int {
+	_, _, prevLease = w.store.index.Put(key, at, lease, func(created, version int64) int {
 		kv.CreateRevision, kv.Version = created, version
 		size = kv.SizeVT()
 		return backend.PairBytes(revision.Len, size)
@@ -121,7 +121,7 @@ func (w *WriteTxn) delete(f index.Found) {
 	at := revision.Revision{Main: w.main, Sub: int64(len(w.changes))}
 	filed := mvccpb.KeyValue{Key: []byte(f.Key)}
 	size := filed.SizeVT()
-	prevLease, ok := w.store.index.DeleteSized(f.Key, at, backend.PairBytes(revision.TombstoneLen, size))
+	prevLease, ok := w.store.index.Delete(f.Key, at, backend.PairBytes(revision.TombstoneLen, size))
 	if !ok {
 		panic("mvcc: a key disappeared while it was being deleted: " + f.Key)
 	}

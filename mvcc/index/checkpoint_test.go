@@ -55,13 +55,13 @@ func TestPackedOrNot(t *testing.T) {
 	for main := int64(2); main < end; main++ {
 		rev := revision.Revision{Main: main, Sub: random.Int64N(3)}
 		if k := key(); random.IntN(3) == 0 {
-			_, a := plain.Delete(string(k), rev)
-			_, b := packed.Delete(string(k), rev)
+			_, a := plain.Delete(string(k), rev, 0)
+			_, b := packed.Delete(string(k), rev, 0)
 			same("delete", a, b)
 		} else {
 			lease := max(0, random.Int64N(5)-3) << random.IntN(60)
-			a, b, c := plain.Put(k, rev, lease)
-			d, e, f := packed.Put(k, rev, lease)
+			a, b, c := plain.Put(k, rev, lease, noBytes)
+			d, e, f := packed.Put(k, rev, lease, noBytes)
 			same("put", []int64{a, b, c}, []int64{d, e, f})
 		}
 		if main%1000 == 0 {
@@ -154,7 +154,7 @@ func TestMemoryFollowsUse(t *testing.T) {
 	step("a checkpoint", leaves, func() error { _, err := x.WriteCheckpoint(io.Discard, Checkpoint{}, noRest); return err })
 	step("packing right after the read", leaves, func() error { return x.Pack(noRest) })
 	step("a put, and packing again", 1, func() error {
-		x.Put([]byte("00000"), revision.Revision{Main: 1 << 20}, 0)
+		x.Put([]byte("00000"), revision.Revision{Main: 1 << 20}, 0, noBytes)
 		return x.Pack(noRest)
 	})
 	step("packing once more", 0, func() error { return x.Pack(noRest) })
@@ -169,7 +169,7 @@ func TestMemoryFollowsUse(t *testing.T) {
 func TestLeavesShrink(t *testing.T) {
 	x := New()
 	for i := range 10_000 {
-		x.Put(fmt.Appendf(nil, "%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+		x.Put(fmt.Appendf(nil, "%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0, noBytes)
 	}
 	full := x.tree.leaves.Len()
 	if full > 10_000/leafItems+1 {
@@ -177,7 +177,7 @@ func TestLeavesShrink(t *testing.T) {
 	}
 	for i := range 10_000 {
 		if i%50 != 0 {
-			x.Delete(fmt.Sprintf("%05d", i), revision.Revision{Main: 3, Sub: int64(i)})
+			x.Delete(fmt.Sprintf("%05d", i), revision.Revision{Main: 3, Sub: int64(i)}, 0)
 		}
 	}
 	if _, err := x.Compact(4, noRest); err != nil {
@@ -195,10 +195,10 @@ func TestDescendingKeysShareLeaves(t *testing.T) {
 		for before := leafItems - group; before <= leafItems; before++ {
 			x := New()
 			for i := range before {
-				x.Put(fmt.Appendf(nil, "a%04d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+				x.Put(fmt.Appendf(nil, "a%04d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0, noBytes)
 			}
 			for i := range 1000 {
-				x.Put(fmt.Appendf(nil, "b%04d/%d", 1000-i/group, i%group), revision.Revision{Main: 3, Sub: int64(i)}, 0)
+				x.Put(fmt.Appendf(nil, "b%04d/%d", 1000-i/group, i%group), revision.Revision{Main: 3, Sub: int64(i)}, 0, noBytes)
 			}
 			check(t, x)
 			if leaves := x.tree.leaves.Len(); leaves > 3*x.Len()/leafItems {

@@ -23,9 +23,9 @@ func TestCount(t *testing.T) {
 				t.Fatal(err)
 			}
 		case random.IntN(4) == 0:
-			x.Delete(string(k), revision.Revision{Main: main})
+			x.Delete(string(k), revision.Revision{Main: main}, 0)
 		default:
-			x.Put(k, revision.Revision{Main: main}, 0)
+			x.Put(k, revision.Revision{Main: main}, 0, noBytes)
 		}
 		if main%50 != 0 {
 			continue
@@ -52,9 +52,9 @@ func TestCount(t *testing.T) {
 func TestCountAtHighRevisions(t *testing.T) {
 	for _, first := range []int64{1<<55 - 2, 1 << 55, 1 << 61} {
 		x := New()
-		x.Put([]byte("a"), revision.Revision{Main: first}, 0)
-		x.Put([]byte("b"), revision.Revision{Main: first + 1}, 0)
-		x.Put([]byte("c"), revision.Revision{Main: first + 2}, 0)
+		x.Put([]byte("a"), revision.Revision{Main: first}, 0, noBytes)
+		x.Put([]byte("b"), revision.Revision{Main: first + 1}, 0, noBytes)
+		x.Put([]byte("c"), revision.Revision{Main: first + 2}, 0, noBytes)
 		for range 2 { // the second time with cached numbers
 			for i := range int64(3) {
 				if got := x.Count(NewSpan(nil, []byte{0}), first+i); got != i+1 {
@@ -69,7 +69,7 @@ func TestCountUpTo(t *testing.T) {
 	const keys = 10 * leafItems
 	x, all := New(), NewSpan([]byte{0}, []byte{0})
 	for i := range keys {
-		x.Put(fmt.Appendf(nil, "%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+		x.Put(fmt.Appendf(nil, "%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0, noBytes)
 	}
 	for _, limit := range []int64{0, 1, leafItems, keys, keys + 1} {
 		if got := x.CountUpTo(all, 2, limit); got != min(limit, keys) {
@@ -84,7 +84,7 @@ func TestCountUpTo(t *testing.T) {
 func BenchmarkCount(b *testing.B) {
 	x := New()
 	for i := range 1_000_000 {
-		x.Put(fmt.Appendf(nil, "/registry/pods/%08d", i), revision.Revision{Main: int64(i) + 1}, 0)
+		x.Put(fmt.Appendf(nil, "/registry/pods/%08d", i), revision.Revision{Main: int64(i) + 1}, 0, noBytes)
 	}
 	for b.Loop() {
 		x.Count(NewSpan([]byte{0}, []byte{0}), 1_000_000)

@@ -27,9 +27,9 @@ func TestDropAgreesWithCompact(t *testing.T) {
 				changed := true
 				for _, x := range []*Index{dropping, compacting} {
 					if deleting {
-						_, changed = x.Delete(key, rev)
+						_, changed = x.Delete(key, rev, 0)
 					} else {
-						x.Put([]byte(key), rev, 0)
+						x.Put([]byte(key), rev, 0, noBytes)
 					}
 				}
 				if changed {
@@ -69,7 +69,7 @@ func TestDropSkipsLeaves(t *testing.T) {
 	const keys = 20_000
 	x := New()
 	for i := range int64(keys + 10) {
-		x.Put(fmt.Appendf(nil, "%05d", i%keys), revision.Revision{Main: i + 1}, 0)
+		x.Put(fmt.Appendf(nil, "%05d", i%keys), revision.Revision{Main: i + 1}, 0, noBytes)
 	}
 	visits := 0
 	dropped, _ := x.Drop(keys+10, func(keys int) error { visits += keys; return nil })

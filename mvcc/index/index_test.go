@@ -117,11 +117,11 @@ func (s *script) txn(t *testing.T, d *datadriven.TestData, out *strings.Builder)
 			if len(words) > 2 {
 				fmt.Sscan(words[2], &lease)
 			}
-			created, version, prev := s.index.Put([]byte(words[1]), rev, lease)
+			created, version, prev := s.index.Put([]byte(words[1]), rev, lease, noBytes)
 			fmt.Fprintf(out, "%v: created %d, version %d, lease before %d\n", rev, created, version, prev)
 			rev.Sub++
 		case "delete":
-			prev, ok := s.index.Delete(words[1], rev)
+			prev, ok := s.index.Delete(words[1], rev, 0)
 			if !ok {
 				fmt.Fprintf(out, "no such key\n")
 				break
@@ -205,7 +205,7 @@ func TestLongRangesAreVisitedInChunks(t *testing.T) {
 	const keys = 2*visitsPerHold + 7
 	x := New()
 	for i := range keys {
-		x.Put(fmt.Appendf(nil, "%08d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+		x.Put(fmt.Appendf(nil, "%08d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0, noBytes)
 	}
 	all := NewSpan([]byte("0"), []byte{0})
 	if n := x.Count(all, 2); n != keys {
@@ -216,8 +216,8 @@ func TestLongRangesAreVisitedInChunks(t *testing.T) {
 	for span := all; !span.Done(); holds++ {
 		found = x.Collect(found, &span, 2, keys)
 		// Delete the key that is next in the range, and add one that a read at revision 2 must not return.
-		x.Delete(fmt.Sprintf("%08d", len(found)), revision.Revision{Main: 3, Sub: int64(holds)})
-		x.Put(fmt.Appendf(nil, "%08d-new", len(found)), revision.Revision{Main: 3, Sub: int64(100 + holds)}, 0)
+		x.Delete(fmt.Sprintf("%08d", len(found)), revision.Revision{Main: 3, Sub: int64(holds)}, 0)
+		x.Put(fmt.Appendf(nil, "%08d-new", len(found)), revision.Revision{Main: 3, Sub: int64(100 + holds)}, 0, noBytes)
 	}
 	if len(found) != keys || holds != 3 {
 		t.Errorf("collected %d keys in %d holds, want %d in 3", len(found), holds, keys)
@@ -237,7 +237,7 @@ func TestLongRangesAreVisitedInChunks(t *testing.T) {
 func TestKeysAreCopied(t *testing.T) {
 	key := []byte("mine")
 	x, l := New(), NewLoader()
-	x.Put(key, revision.Revision{Main: 2}, 0)
+	x.Put(key, revision.Revision{Main: 2}, 0, noBytes)
 	l.Add(&Record{Key: key, Rev: revision.Revision{Main: 2}, Created: 2, Version: 1})
 	indexes := map[string]*Index{"put": x, "load": Build(l)}
 	copy(key, "gone")
@@ -297,3 +297,6 @@ func (e *entry) valid() error {
 	}
 	return nil
 }
+
+// noBytes is the size of a put in a test that ignores sizes.
+func noBytes(_, _ int64) int { return 0 }
