@@ -63,7 +63,7 @@ func (c *changeSums) adopt(got *loadedIndex, newest, scheduled int64) {
 	c.unchecked.Store(got.fromCheckpoint)
 	known := c.View()
 	if scheduled > known.Purged { // it is not known yet which changes this compaction keeps
-		c.Doom(scheduled, doomedIn(&index.Set{}, false))
+		c.BeginCompaction(scheduled, deletionsIn(&index.Set{}, false))
 	}
 	if known.Unknown > 0 && !c.off {
 		c.unlearned = newHistoryReader(0, known.Unknown)
@@ -118,8 +118,8 @@ func (c *changeCheck) Next(k, v []byte) error {
 	return r.decode(new(mvccpb.KeyValue))
 }
 
-// doomedIn returns the changes that a compaction deletes: those in a set if listed is true, and otherwise the others.
-func doomedIn(set *index.Set, listed bool) checksums.Doomed {
+// deletionsIn returns the changes that a compaction deletes: those in a set if listed is true, and otherwise the others.
+func deletionsIn(set *index.Set, listed bool) checksums.Deletions {
 	return func() func(revision.Revision) bool {
 		var cursor index.Cursor
 		return func(rev revision.Revision) bool { return set.Contains(rev, &cursor) == listed }

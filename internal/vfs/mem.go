@@ -194,20 +194,20 @@ func (m *Mem) RemoveAll(name string) error {
 	name = filepath.Clean(name)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var doomed []string
+	var paths []string
 	under := name + string(filepath.Separator)
 	for p := range m.files {
 		if p == name || strings.HasPrefix(p, under) {
-			doomed = append(doomed, p)
+			paths = append(paths, p)
 		}
 	}
 	for p := range m.dirs {
 		if p == name || strings.HasPrefix(p, under) {
-			doomed = append(doomed, p)
+			paths = append(paths, p)
 		}
 	}
-	slices.Sort(doomed)
-	for _, p := range slices.Backward(doomed) { // children before parents
+	slices.Sort(paths)
+	for _, p := range slices.Backward(paths) { // children before parents
 		if err := m.removeLocked(p); err != nil {
 			return err
 		}

@@ -159,9 +159,9 @@ func Purge(fs vfs.FS, dir string, keep int) (removed []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var doomed []string
+	var obsolete []string
 	if keep > 0 && len(finished) > keep {
-		doomed = finished[keep:]
+		obsolete = finished[keep:]
 	}
 	entries, err := fs.ReadDir(dir)
 	if err != nil {
@@ -169,10 +169,10 @@ func Purge(fs vfs.FS, dir string, keep int) (removed []string, err error) {
 	}
 	for _, e := range entries {
 		if datadir.IsTemporary(e.Name()) && strings.HasSuffix(e.Name(), suffix) {
-			doomed = append(doomed, e.Name())
+			obsolete = append(obsolete, e.Name())
 		}
 	}
-	for _, name := range doomed {
+	for _, name := range obsolete {
 		if err := fs.Remove(filepath.Join(dir, name)); err != nil {
 			return removed, err
 		}

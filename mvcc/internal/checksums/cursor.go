@@ -14,7 +14,7 @@ type Cursor struct {
 	view View
 	// block and at are the position of the next entry. The tail counts as the last block.
 	block, at int
-	doomed    func(revision.Revision) bool // set when a change is first missing
+	isDeleted func(revision.Revision) bool // set when a change is first missing
 }
 
 // Cursor returns a cursor at the first change.
@@ -84,7 +84,7 @@ func (c *Cursor) Next(k, v []byte) error {
 		return c.take(want, deletion, v)
 	case rev.Main <= max(c.view.Unknown, c.view.Purged), len(v) == 0: // an empty entry only raises the revision
 		return nil
-	case rev.Main <= c.view.doomedUpTo: // the compaction may have deleted it before Learn reached it
+	case rev.Main <= c.view.compacting: // the compaction may have deleted it before Learn reached it
 		return nil
 	}
 	return fmt.Errorf("revision %v was never written", rev)
@@ -96,17 +96,17 @@ func (c *Cursor) End(main int64) error {
 	return err
 }
 
-// skipTo moves past the entries below rev, which must be doomed. It returns the next entry, or the zero Entry.
+// skipTo moves past the entries below rev, which the compaction must delete. It returns the next entry, or the zero Entry.
 func (c *Cursor) skipTo(rev revision.Revision) (Entry, error) {
 	for ; ; c.at++ {
 		e, ok := c.peek()
 		if !ok || !less(e.rev, rev) {
 			return e, nil
 		}
-		if c.doomed == nil && c.view.doomed != nil {
-			c.doomed = c.view.doomed()
+		if c.isDeleted == nil && c.view.deletions != nil {
+			c.isDeleted = c.view.deletions()
 		}
-		if e.rev.Main > c.view.doomedUpTo || !c.doomed(e.rev) {
+		if e.rev.Main > c.view.compacting || !c.isDeleted(e.rev) {
 			return e, fmt.Errorf("revision %v is missing", e.rev)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // cursor.
 func TestLearnDuringCompaction(t *testing.T) {
 	table, deleted := New(3, -1), revision.Revision{Main: 2}
-	table.Doom(3, func() func(revision.Revision) bool {
+	table.BeginCompaction(3, func() func(revision.Revision) bool {
 		return func(rev revision.Revision) bool { return rev == deleted }
 	})
 	if err := table.Learn(func(func(Entry)) (bool, error) { return true, nil }); err != nil {

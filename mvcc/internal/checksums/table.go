@@ -7,8 +7,8 @@
 // A checksum is the low 24 bits of a CRC-32C, so it misses one in 16 million damaged changes. Together with the
 // revision, it takes five bytes.
 //
-// A compaction deletes changes from the file over some time. It first calls Doom, after which these changes may be
-// missing, and finally Purge, which drops their checksums.
+// A compaction deletes changes from the file over some time. After BeginCompaction, these changes may be missing.
+// EndCompaction drops their checksums.
 package checksums
 
 import (
@@ -36,9 +36,9 @@ func Of(rev revision.Revision, deletion bool, value []byte) Entry {
 	return Entry{rev, crc32.Update(start, castagnoli, value) & (1<<24 - 1)}
 }
 
-// Doomed returns a function that reports whether a compaction deletes a change. The revisions in the calls of that
+// Deletions returns a function that reports whether a compaction deletes a change. The revisions in the calls of that
 // function must ascend.
-type Doomed func() func(revision.Revision) bool
+type Deletions func() func(revision.Revision) bool
 
 // View is the content of a Table at one moment. It can check a state of the database that was pinned before the view
 // was taken, but not one that was pinned afterwards.
@@ -53,13 +53,13 @@ type View struct {
 	// have them.
 	Purged int64
 
-	doomedUpTo int64 // the revision of the running compaction, or 0
-	doomed     Doomed
+	compacting int64 // the revision of the running compaction, or 0
+	deletions  Deletions
 }
 
 // Table has the checksums of a database. It is safe for concurrent use.
 type Table struct {
-	// rewriting is held during Purge and Learn, and guards learned. It is taken before mu.
+	// rewriting is held during EndCompaction and Learn, and guards learned. It is taken before mu.
 	rewriting sync.Mutex
 	learned   View // the entries up to view.Unknown that Learn has received
 
@@ -95,16 +95,16 @@ func (v *View) add(e Entry) {
 // pack moves the entries of the tail into blocks.
 func (v *View) pack() { v.blocks, v.tail = appendPacked(v.blocks, v.tail), nil }
 
-// Doom announces a compaction at the given revision.
-func (t *Table) Doom(main int64, doomed Doomed) {
+// BeginCompaction announces a compaction at the given revision.
+func (t *Table) BeginCompaction(main int64, deletions Deletions) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.view.doomedUpTo, t.view.doomed = main, doomed
+	t.view.compacting, t.view.deletions = main, deletions
 }
 
-// Purge drops the checksums of the doomed changes, which the file must no longer have. Readers and Add do not wait for
+// EndCompaction drops the checksums of the deleted changes, which the file must no longer have. Readers and Add do not wait for
 // it.
-func (t *Table) Purge() {
+func (t *Table) EndCompaction() {
 	t.rewriting.Lock()
 	defer t.rewriting.Unlock()
 	t.mu.Lock()
@@ -113,17 +113,17 @@ func (t *Table) Purge() {
 	t.mu.Unlock()
 
 	t.learned.pack()
-	t.learned.blocks = without(t.learned.blocks, old.doomedUpTo, old.doomed())
-	left := without(old.blocks, old.doomedUpTo, old.doomed())
+	t.learned.blocks = without(t.learned.blocks, old.compacting, old.deletions())
+	left := without(old.blocks, old.compacting, old.deletions())
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.view.blocks = append(left, t.view.blocks[len(old.blocks):]...)
-	t.view.Purged, t.view.doomedUpTo, t.view.doomed = old.doomedUpTo, 0, nil
+	t.view.Purged, t.view.compacting, t.view.deletions = old.compacting, 0, nil
 }
 
-// without returns blocks that lack the doomed changes up to a main revision.
-func without(blocks []block, upTo int64, doomed func(revision.Revision) bool) (left []block) {
+// without returns blocks that lack the deleted changes up to a main revision.
+func without(blocks []block, upTo int64, isDeleted func(revision.Revision) bool) (left []block) {
 	var kept []Entry // not packed yet, so that the remainders of neighbors share a block
 	for i, b := range blocks {
 		if b.first.Main > upTo {
@@ -131,7 +131,7 @@ func without(blocks []block, upTo int64, doomed func(revision.Revision) bool) (l
 		}
 		before := len(kept)
 		for at := range b.len() {
-			if e := b.entry(at); e.rev.Main > upTo || !doomed(e.rev) {
+			if e := b.entry(at); e.rev.Main > upTo || !isDeleted(e.rev) {
 				kept = append(kept, e)
 			}
 		}

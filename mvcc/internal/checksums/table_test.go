@@ -49,15 +49,15 @@ func TestAgainstModel(t *testing.T) {
 				table.Add(Of(last, false, valueOf(last)))
 			}
 			upTo, every := file[r.IntN(len(file)-1)].Main-1, 1+r.Int64N(9)
-			doomed := func(rev revision.Revision) bool { return rev.Main <= upTo && (rev.Main+rev.Sub)%every != 0 }
-			table.Doom(upTo, func() func(revision.Revision) bool { return doomed })
+			isDeleted := func(rev revision.Revision) bool { return rev.Main <= upTo && (rev.Main+rev.Sub)%every != 0 }
+			table.BeginCompaction(upTo, func() func(revision.Revision) bool { return isDeleted })
 			before := slices.Clone(file)
-			file = slices.DeleteFunc(file, doomed)
+			file = slices.DeleteFunc(file, isDeleted)
 			if err := errors.Join(scan(table, before), scan(table, file)); err != nil {
 				t.Fatalf("seed %d, during a compaction: %v", seed, err)
 			}
 			checkExact(t, r, table, file)
-			table.Purge()
+			table.EndCompaction()
 			table.Add(Of(revision.Revision{Main: last.Main + 1}, false, nil)) // too new for the stored table
 			var stored bytes.Buffer
 			if err := table.View().Write(&stored, last.Main); err != nil {
