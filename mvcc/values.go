@@ -1,7 +1,6 @@
 package mvcc
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,8 +23,6 @@ const (
 	searchKeys = 64
 	// pairBytes is the memory that a decoded pair takes in addition to its key and value.
 	pairBytes = int64(unsafe.Sizeof(mvccpb.KeyValue{}) + unsafe.Sizeof(uintptr(0)))
-	// usualPairBytes is a common size of small pairs.
-	usualPairBytes = 256
 )
 
 // buffer is the scratch space of a read. Store.buffers recycles it.
@@ -47,58 +44,17 @@ func (s *Store) release(b *buffer) {
 	s.buffers.Put(b)
 }
 
-// single contains all parts of the result for one key, so that they take a single allocation.
-type single struct {
-	res RangeResult
-	kv  mvccpb.KeyValue
-	kvs [1]*mvccpb.KeyValue
-}
-
-// getAt reads one key; see readAt.
-func (s *Store) getAt(key []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
-	f, ok := s.index.Get(key, rev)
-	if !ok {
-		return &RangeResult{}, nil
-	}
-	if opt.CountOnly {
-		return &RangeResult{Count: 1}, nil
-	}
-	if opt.SizeOnly {
-		return s.sizeOf(&f), nil
-	}
-	one := &single{}
+// newSingleResult returns the result for one key at the store's revision current, and its empty KV. All parts share
+// one allocation.
+func newSingleResult(current int64) (*RangeResult, *mvccpb.KeyValue) {
+	one := new(struct {
+		res RangeResult
+		kv  mvccpb.KeyValue
+		kvs [1]*mvccpb.KeyValue
+	})
 	one.kvs[0] = &one.kv
-	one.res.KVs, one.res.Count = one.kvs[:], 1
-	if opt.KeysOnly && f.Version != 0 {
-		withoutValue(&one.kv, &f, []byte(f.Key))
-		return &one.res, nil
-	}
-	view := s.view()
-	defer view.Close()
-	var at [revision.Len]byte
-	raw := view.Get(revision.AppendKey(at[:0], f.Rev, false))
-	if len(raw) == 0 && s.CompactRevision() > rev {
-		// This read may have pinned nothing, so it cannot accuse the file; see tryGet.
-		return nil, fmt.Errorf("%w: revision %v is missing", ErrCorrupt, f.Rev)
-	}
-	if err := view.checkPair(&f, raw); err != nil {
-		return nil, err
-	}
-	if one.res.Bytes = pairBytes + int64(len(raw)); opt.exceeds(one.res.Bytes) {
-		return nil, &TooLargeError{Estimate: one.res.Bytes}
-	}
-	if err := decode(&one.kv, &f, bytes.Clone(raw), opt.KeysOnly); err != nil {
-		return nil, view.damaged(err)
-	}
-	return &one.res, nil
-}
-
-// sizeOf returns the result of a read with RangeOptions.SizeOnly.
-func (s *Store) sizeOf(f *index.Found) *RangeResult {
-	view := s.backend.View()
-	defer view.Close()
-	var at [revision.Len]byte
-	return &RangeResult{Count: 1, Bytes: pairBytes + int64(len(view.Get(revision.AppendKey(at[:0], f.Rev, false))))}
+	one.res = RangeResult{KVs: one.kvs[:], Count: 1, Rev: current}
+	return &one.res, &one.kv
 }
 
 // withoutValue sets all fields of kv but the value, which the index does not have.
@@ -150,7 +106,8 @@ func (s *Store) load(res *RangeResult, buf *buffer, opt RangeOptions) ([]*mvccpb
 	if keysOnly {
 		size = 0 // nothing has to be copied, because decode takes the keys from the index
 	}
-	if res.Bytes += int64(size); opt.exceeds(res.Bytes) {
+	res.Bytes += int64(size)
+	if opt.exceeds(res.Bytes) {
 		return dst, nil
 	}
 	arena := make([]byte, 0, size)
