@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
@@ -17,10 +16,6 @@ const (
 	samplesPerWindow = 10
 	// maxSampleInterval is the longest time between two samples. Windows longer than 1 h therefore have more than samplesPerWindow samples.
 	maxSampleInterval = 6 * time.Minute
-	// revisionInterval is the time between two compactions if retention is a number of revisions. Source: etcd.
-	revisionInterval = 5 * time.Minute
-	// resumeTime is the time for which a new leader postpones such a compaction, so that watchers can resume.
-	resumeTime = time.Minute
 )
 
 // Cluster is the part of the server that the compactor needs. Its methods are safe for concurrent use.
@@ -43,6 +38,9 @@ type Cluster interface {
 }
 
 // Compactor compacts the history automatically. It runs on every member, but acts only on the leader.
+//
+// A crash or an election loses nothing, because samples and compactions are commands in the Raft log. The next leader
+// finds the same samples, and proposes the compaction that is due.
 type Compactor struct {
 	cluster   Cluster
 	retention Retention
@@ -55,11 +53,8 @@ type Compactor struct {
 // StartCompactor returns a running Compactor. Close stops it.
 func StartCompactor(cluster Cluster, retention Retention, logger *zap.Logger) *Compactor {
 	c := &Compactor{cluster: cluster, retention: retention, logger: logger}
-	switch {
-	case retention.Period > 0:
-		c.loop.Start(func(ctx context.Context) { c.run(ctx, SampleInterval(retention.Period), c.keepWindow) })
-	case retention.Revisions > 0:
-		c.loop.Start(func(ctx context.Context) { c.run(ctx, revisionInterval, c.keepRevisions) })
+	if retention.Enabled() {
+		c.loop.Start(c.run)
 	}
 	return c
 }
@@ -72,11 +67,12 @@ func SampleInterval(window time.Duration) time.Duration {
 	return max(min(window/samplesPerWindow, maxSampleInterval), time.Millisecond)
 }
 
-// step compacts if a compaction is due. It returns the time until the next step, or 0 for the usual interval.
-type step func(ctx context.Context, interval time.Duration) (next time.Duration, err error)
-
-// run calls do when this member becomes the leader, and then at least once per interval while it leads.
-func (c *Compactor) run(ctx context.Context, interval time.Duration, do step) {
+// run takes a step when this member becomes the leader, and then at least once per interval while it leads.
+func (c *Compactor) run(ctx context.Context) {
+	interval := revisionInterval
+	if c.retention.Period > 0 {
+		interval = SampleInterval(c.retention.Period)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	changed := c.cluster.LeaderChanged()
@@ -95,13 +91,62 @@ func (c *Compactor) run(ctx context.Context, interval time.Duration, do step) {
 		if !c.cluster.IsLeader() {
 			continue
 		}
-		if next, err := do(ctx, interval); err != nil && !errors.Is(err, context.Canceled) {
+		next, err := c.step(ctx, interval)
+		if err != nil && !errors.Is(err, context.Canceled) {
 			c.logger.Warn("auto compaction failed; retrying", zap.Error(err), zap.Duration("in", interval))
 		} else if next != 0 {
 			timer.Reset(next)
 		}
 	}
 }
+
+// step compacts if a compaction is due. It returns the time until the next step, or 0 for the usual interval.
+func (c *Compactor) step(ctx context.Context, interval time.Duration) (next time.Duration, err error) {
+	if c.retention.Period > 0 {
+		return c.keepWindow(ctx, interval)
+	}
+	return c.keepRevisions(ctx)
+}
+
+// keepWindow takes a sample if one is due, and compacts at the newest sample that is older than the window.
+func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) (time.Duration, error) {
+	now := c.cluster.Now()
+	rev, at, found := c.cluster.Expired(now, c.retention.Period)
+	err := c.sampleIfDue(ctx, now, at, interval)
+	if err == nil && found {
+		err = c.compact(ctx, rev, fmt.Sprintf("retention is %s", c.retention.Period), "periodic",
+			zap.Duration("compact-period", c.retention.Period), zap.Time("sampled", at))
+	}
+	return c.untilDue(now, interval), err
+}
+
+// sampleIfDue takes a sample unless the last one is younger than interval. expired is the time of the sample that
+// justifies a compaction, or zero. Older samples are dropped. That one is kept, because the next step needs it if the
+// compaction fails.
+func (c *Compactor) sampleIfDue(ctx context.Context, now, expired time.Time, interval time.Duration) error {
+	if last := c.cluster.LastSample(); !last.IsZero() && now.Sub(last) < interval {
+		return nil
+	}
+	return c.cluster.Sample(ctx, now, expired)
+}
+
+// compact compacts at rev, and writes etcd's log lines for the mode.
+func (c *Compactor) compact(ctx context.Context, rev int64, keeps, mode string, why ...zap.Field) error {
+	if !c.frees(rev) {
+		return nil
+	}
+	start := time.Now()
+	log := c.logger.With(zap.Int64("revision", rev)).With(why...)
+	log.Info("starting auto " + mode + " compaction")
+	if err := c.cluster.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d: %s", rev, keeps)); err != nil {
+		return err
+	}
+	log.Info("completed auto "+mode+" compaction", zap.Duration("took", time.Since(start)))
+	return nil
+}
+
+// frees reports whether a compaction at rev has any history to delete.
+func (c *Compactor) frees(rev int64) bool { return rev > max(c.cluster.CompactRevision(), 1) }
 
 // untilDue returns the time until the next sample is due, or until an old one expires. Both follow from the replicated
 // samples, so a new leader keeps to the times of the previous one. began is the start of the last step.
@@ -117,61 +162,4 @@ func (c *Compactor) untilDue(began time.Time, interval time.Duration) time.Durat
 		advance(at.Add(c.retention.Period))
 	}
 	return max(1, min(interval, due.Sub(c.cluster.Now()))) // the clock may have been set back
-}
-
-// sampleIfDue takes a sample unless the last one is younger than interval. expired is the time of the sample that
-// justifies a compaction, or zero. Older samples are dropped. That one is kept, because the next step needs it if the
-// compaction fails.
-func (c *Compactor) sampleIfDue(ctx context.Context, now, expired time.Time, interval time.Duration) error {
-	if last := c.cluster.LastSample(); !last.IsZero() && now.Sub(last) < interval {
-		return nil
-	}
-	return c.cluster.Sample(ctx, now, expired)
-}
-
-// keepWindow takes a sample if one is due, and compacts at the newest sample that is older than the window.
-func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) (time.Duration, error) {
-	now := c.cluster.Now()
-	rev, at, found := c.cluster.Expired(now, c.retention.Period)
-	err := c.sampleIfDue(ctx, now, at, interval)
-	if err == nil && found {
-		err = c.compact(ctx, rev, fmt.Sprintf("retention is %s", c.retention.Period), "periodic",
-			zap.Duration("compact-period", c.retention.Period), zap.Time("sampled", at))
-	}
-	return c.untilDue(now, interval), err
-}
-
-// keepRevisions compacts everything except the newest revisions.
-//
-// Watchers reconnect after a restart or an election, and a compaction at this moment would cancel them. So a new leader
-// waits for resumeTime. It takes samples meanwhile, from which a successor learns how long the compaction has waited
-// already. Otherwise, a cluster that keeps no leader for resumeTime would never compact.
-func (c *Compactor) keepRevisions(ctx context.Context, _ time.Duration) (time.Duration, error) {
-	keep := c.retention.Revisions
-	if left := resumeTime - time.Since(c.elected); left > 0 && c.frees(c.cluster.Revision()-keep) {
-		now, interval := c.cluster.Now(), SampleInterval(resumeTime)
-		if rev, at, found := c.cluster.Expired(now, resumeTime); !found || !c.frees(rev-keep) {
-			return min(left, interval), c.sampleIfDue(ctx, now, at, interval)
-		}
-	}
-	return 0, c.compact(ctx, c.cluster.Revision()-keep, "retention is "+english.Plural(int(keep), "revision", ""),
-		"revision", zap.Int64("revision-compaction-retention", keep))
-}
-
-// frees reports whether a compaction at rev has any history to delete.
-func (c *Compactor) frees(rev int64) bool { return rev > max(c.cluster.CompactRevision(), 1) }
-
-// compact compacts at rev, and writes etcd's log lines for the mode.
-func (c *Compactor) compact(ctx context.Context, rev int64, keeps, mode string, why ...zap.Field) error {
-	if !c.frees(rev) {
-		return nil
-	}
-	start := time.Now()
-	log := c.logger.With(zap.Int64("revision", rev)).With(why...)
-	log.Info("starting auto " + mode + " compaction")
-	if err := c.cluster.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d: %s", rev, keeps)); err != nil {
-		return err
-	}
-	log.Info("completed auto "+mode+" compaction", zap.Duration("took", time.Since(start)))
-	return nil
 }

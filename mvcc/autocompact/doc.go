@@ -15,11 +15,11 @@
 //
 // # Order of reading
 //
-//	When is a compaction due?      Compactor.keepWindow in compactor.go
-//	Which sample is old enough?    Record.Dated and Expired in ages.go
+//	compactor.go      when a compaction is due, in Compactor.keepWindow
+//	ages.go           which sample is old enough, in Record.Dated and Expired
+//	mvcc/compact.go   how each member deletes the revisions, and resumes this after a crash
 //
-// A student of etcd can stop here. server/state/apply/timeline.go stores the samples,
-// server/maintenance/executor/retention.go proposes the commands, and mvcc/compact.go deletes the revisions.
+// The server lies between the last two: it implements Cluster, and so passes samples and compactions through Raft.
 //
 // # Other compactions that the server proposes
 //
