@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"sync"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // DefragOptions configures Defrag.
@@ -83,13 +81,7 @@ type defrag struct {
 // run goes through the phases. Commits continue during all but the last one.
 func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 	d.result.SizeBefore = d.b.Sizes().File
-	d.copier, err = newCopier(ctx, d.b, opts.Progress)
-	if d.b.fitsWithHoles(err) {
-		if err := d.b.makeHoles(ctx); err != nil {
-			return fmt.Errorf("a copy needs the disk space of the free pages: %w", err)
-		}
-		d.copier, err = newCopier(ctx, d.b, opts.Progress)
-	}
+	d.copier, err = newCopierWithRoom(ctx, d.b, opts.Progress)
 	if err != nil {
 		return err
 	}
@@ -128,8 +120,9 @@ func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 // finish completes the copy and replaces the old file with it. It runs between two commits, so the
 // old file does not change any more.
 //
-// Until the rename, the old file is the valid one; after it, the new one is. The committer
-// continues only when the directory has been synced.
+// Until the rename, the old file is the valid one, and a start removes the copy. After it, the new one is. Both have
+// the same applied index, from which a start replays the Raft log. The committer continues only when the directory has
+// been synced, so that no commit goes to a file whose name a crash could take back.
 //
 // No step takes longer for a larger file. Little is left to copy, everything else is already on the
 // disk, and the verification has already read all pages through the memory map.
@@ -141,22 +134,11 @@ func (d *defrag) finish() error {
 	if err := d.b.pipeline.ended(); err != nil {
 		return err
 	}
-	source, err := d.begin(true) // as good as beginExact, because no commit is running
+	if err := d.copyLastChanges(); err != nil {
+		return err
+	}
+	size, err := d.syncCopy()
 	if err != nil {
-		return err
-	}
-	err = d.catchUpWith(source)
-	source.unref()
-	if err != nil {
-		return err
-	}
-	d.newDB.NoSync, d.newDB.NoGrowSync = d.b.cfg.NoSync, false
-	// An empty transaction syncs all pages written so far, and then its own meta page.
-	if err := d.newDB.Update(func(*bolt.Tx) error { return nil }); err != nil {
-		return err
-	}
-	var size int64
-	if err := d.newDB.View(func(tx *bolt.Tx) error { size = tx.Size(); return nil }); err != nil {
 		return err
 	}
 	if d.mayGrowTo > 0 && size > max(d.mayGrowTo, d.b.Sizes().File) {
@@ -182,6 +164,31 @@ func (d *defrag) finish() error {
 	return nil
 }
 
+// copyLastChanges makes the copy equal to the old file.
+func (d *defrag) copyLastChanges() error {
+	source, err := d.begin(true) // as good as beginExact, because no commit is running
+	if err != nil {
+		return err
+	}
+	defer source.unref()
+	return d.catchUpWith(source)
+}
+
+// syncCopy makes the copy and its future commits durable, and returns its size.
+func (d *defrag) syncCopy() (size int64, err error) {
+	d.newDB.NoSync = d.b.cfg.NoSync
+	d.newDB.NoGrowSync = false
+	// An empty transaction syncs all pages written so far, and then its own meta page.
+	if err := d.newDB.Update(func(*bolt.Tx) error { return nil }); err != nil {
+		return 0, err
+	}
+	err = d.newDB.View(func(tx *bolt.Tx) error {
+		size = tx.Size()
+		return nil
+	})
+	return size, err
+}
+
 // ended completes the result. paused is the time at which finish began.
 func (d *defrag) ended(paused time.Time) {
 	d.result.SizeAfter = d.b.Sizes().File
@@ -201,64 +208,4 @@ func (d *defrag) truncate(size int64) error {
 		return err
 	}
 	return dbfile.CutMapped(d.path, size)
-}
-
-// defragSlot ensures that only one defragmentation runs at a time, and lets other calls cancel it.
-type defragSlot struct {
-	mu struct {
-		sync.Mutex
-		cancel context.CancelCauseFunc // nil if no defragmentation is running
-		done   chan struct{}
-	}
-}
-
-func (s *defragSlot) begin(ctx context.Context) (_ context.Context, release func(), err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.cancel != nil {
-		return nil, nil, ErrBusy
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	done := make(chan struct{})
-	s.mu.cancel, s.mu.done = cancel, done
-	return ctx, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		cancel(nil)
-		s.mu.cancel = nil
-		close(done)
-	}, nil
-}
-
-// awaitEnd waits for the end of the running defragmentation, if any.
-func (s *defragSlot) awaitEnd(ctx context.Context) error {
-	s.mu.Lock()
-	done := s.mu.done
-	s.mu.Unlock()
-	if done == nil {
-		return nil
-	}
-	return routine.Await(ctx, done)
-}
-
-// takeOver cancels the running defragmentation, if any, and waits for its end. No other
-// defragmentation can start until release is called.
-func (s *defragSlot) takeOver(ctx context.Context, why error) (release func(), err error) {
-	for {
-		if _, release, err = s.begin(ctx); err == nil {
-			return release, nil
-		}
-		s.mu.Lock()
-		cancel, done := s.mu.cancel, s.mu.done
-		s.mu.Unlock()
-		if cancel == nil {
-			continue
-		}
-		cancel(why)
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
 }

@@ -3,6 +3,14 @@
 //
 // # Order of reading
 //
+// Three files explain a defragmentation:
+//
+//	defrag.go   the four phases, in defrag.run
+//	copy.go     copying a database that changes
+//	swap.go     switching to the copy, so that a crash leaves one complete file
+//
+// # All files
+//
 // backend.go and config.go open and close the file. Each part then builds on the ones above it:
 //
 //	write             write.go              what the apply goroutine calls
@@ -13,11 +21,11 @@
 //	read              view.go               the file and the batches together
 //	                  shared_tx.go          read transactions and their files; reaper.go closes them
 //	compaction        compaction.go         deleting revisions in chunks
-//	defragmentation   defrag.go             the four phases, in defrag.run
-//	                  copy.go               copying a database that changes; copy_file.go has the new file
+//	defragmentation   defrag.go             the phases; defrag_slot.go allows one defragmentation at a time
+//	                  copy.go               the chunks; copy_file.go has the new file, and copy_load.go a shortcut
 //	                  copy_journal.go       the keys that change meanwhile
 //	                  copy_verify.go        comparing the copy with the original
-//	                  swap.go               switching to another file
+//	                  swap.go               switching to another file; origin.go counts the switches
 //	                  holes.go              making room for the copy on a full disk
 //	quota             sizes.go              what the file takes; sample.go predicts what a copy would take
 //	                  quota.go              making writes wait for pages that are about to become free

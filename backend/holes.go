@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
@@ -34,6 +36,18 @@ const (
 )
 
 var errPagesInUse = errors.New("a snapshot still needs them; try again when it has ended")
+
+// newCopierWithRoom is like newCopier, but makes holes if the copy fits on the disk only with them.
+func newCopierWithRoom(ctx context.Context, b *Backend, report pace.ProgressFunc) (*copier, error) {
+	c, err := newCopier(ctx, b, report)
+	if !b.fitsWithHoles(err) {
+		return c, err
+	}
+	if err := b.makeHoles(ctx); err != nil {
+		return nil, fmt.Errorf("a copy needs the disk space of the free pages: %w", err)
+	}
+	return newCopier(ctx, b, report)
+}
 
 // fitsWithHoles reports whether err is that of a copy for which makeHoles would free enough space.
 func (b *Backend) fitsWithHoles(err error) bool {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -28,75 +27,103 @@ const (
 // swap renames a synced bbolt file over the backend's file and switches to it. It runs on the
 // committer goroutine. It takes ownership of db, even if it returns an error.
 func (b *Backend) swap(db *dbfile.DB, from string, kind swapKind) error {
-	// 1. Prepare the new file for readers. A copy inherits what is known about its data.
 	old := b.current
-	h, err := newHandle(db.DB, b.reaper, old.trust)
-	if err != nil {
-		return err
-	}
-	h.lastCommit.Store(&trust.LastCommit{After: b.state.Load().shared.sums})
-	shared, err := h.firstTx()
-	if err != nil {
-		h.unref()
-		return err
-	}
-	state := b.StateBytes()
-	if kind == otherState {
-		h.trust = old.trust.Received()
-		state, err = countState(shared)
-		err = cmp.Or(err, shared.learnSums())
-	}
 
-	// 2. Rename it. After that, there is no way back.
-	if err == nil && b.cfg.InPlace != nil {
-		err = b.cfg.InPlace(from)
-	}
-	if err == nil {
-		old.aside, err = dbfile.TakePlace(from, b.cfg.Path, b.cfg.rename)
-	}
+	// 1. Prepare the new file for readers.
+	next, stateBytes, err := b.prepareSwap(db, kind)
 	if err != nil {
-		shared.unref()
-		h.unref()
 		return err
 	}
-	if h.unlock, err = db.FollowRename(b.cfg.Path, h.file, b.cfg.fstat); err != nil {
+	file := next.handle
+
+	// 2. Rename it. This is the point of no return: a crash leaves the old file before it, and the new one after it.
+	if err := b.renameOver(old, from); err != nil {
+		next.unref()
+		file.unref()
+		return err
+	}
+	if file.unlock, err = db.FollowRename(b.cfg.Path, file.file, b.cfg.fstat); err != nil {
 		b.cfg.Logger.Error("could not reopen the renamed database, so it cannot grow; restart the member",
 			zap.Error(err))
 	}
-	b.sizes.state.Store(state)
+	b.sizes.state.Store(stateBytes)
+
+	// 3. Make the rename durable.
 	syncErr := b.cfg.syncDir(filepath.Dir(b.cfg.Path))
-
-	// 3. Switch the committer and new readers to it. The old file is closed after its last view.
-	b.pipeline.mu.Lock()
-	if kind == otherState {
-		b.dropPendingLocked(shared)
-	}
-	b.current, b.lastFailure = h, failedCommit{}
-	b.origin.Store(b.Origin().next(kind, b.sizes.file.Load(), shared.tx.Size()))
-	b.install(shared)
-	if durable, _ := b.Durable(); syncErr == nil || shared.index < durable {
-		b.durable.Store(&applied{shared.index, shared.term})
-	}
 	if syncErr != nil {
-		// A power failure could leave either file. So the old one must stay complete, the log must keep the entries
-		// that only one of them contains, and no further commit may be reported as durable.
-		old.mayReturn = true
 		syncErr = fmt.Errorf("%w: %w", ErrDirectorySync, syncErr)
-		b.pipeline.failLocked(syncErr)
 	}
-	b.pipeline.mu.Unlock()
-	old.unref()
 
+	// 4. Switch the committer and new readers to the new file. The old one is closed after its last view.
+	b.switchTo(next, kind, syncErr)
+	old.unref()
 	if kind == otherState && syncErr == nil {
-		h.trust.Announce()
-		if err := b.unseal(); err != nil {
-			b.cfg.Logger.Warn("could not remove the record of the old file's damage", zap.Error(err))
-		}
+		b.forgetOldDamage()
 	}
 	if b.cfg.OnReplace != nil {
 		b.cfg.OnReplace()
 	}
 	return syncErr
+}
+
+// prepareSwap returns the first read transaction of db, and its result for StateBytes. After an error, db is closed.
+func (b *Backend) prepareSwap(db *dbfile.DB, kind swapKind) (next *sharedTx, stateBytes int64, err error) {
+	file, err := newHandle(db.DB, b.reaper, b.current.trust) // a copy inherits what is known about its data
+	if err != nil {
+		return nil, 0, err
+	}
+	file.lastCommit.Store(&trust.LastCommit{After: b.state.Load().shared.sums})
+	next, err = file.firstTx()
+	if err != nil {
+		file.unref()
+		return nil, 0, err
+	}
+	if kind == sameState {
+		return next, b.StateBytes(), nil
+	}
+	file.trust = b.current.trust.Received()
+	stateBytes, err = countState(next)
+	if err := cmp.Or(err, next.learnSums()); err != nil {
+		next.unref()
+		file.unref()
+		return nil, 0, err
+	}
+	return next, stateBytes, nil
+}
+
+// renameOver gives the file at from the name of old, which is the current file.
+func (b *Backend) renameOver(old *handle, from string) (err error) {
+	if b.cfg.InPlace != nil {
+		if err := b.cfg.InPlace(from); err != nil {
+			return err
+		}
+	}
+	old.aside, err = dbfile.TakePlace(from, b.cfg.Path, b.cfg.rename)
+	return err
+}
+
+// switchTo makes the file of next the current one. syncErr is the result of syncing its directory.
+func (b *Backend) switchTo(next *sharedTx, kind swapKind, syncErr error) {
+	b.pipeline.mu.Lock()
+	defer b.pipeline.mu.Unlock()
+	if kind == otherState {
+		b.dropPendingLocked(next)
+	}
+	old := b.current
+	b.current = next.handle
+	b.lastFailure = failedCommit{}
+	b.origin.Store(b.Origin().next(kind, b.sizes.file.Load(), next.tx.Size()))
+	b.install(next)
+	durable, _ := b.Durable()
+	if syncErr == nil || next.index < durable {
+		b.durable.Store(&applied{next.index, next.term})
+	}
+	if syncErr != nil {
+		// A power failure could leave either file. So the old one must stay complete, the log must keep the entries
+		// that only one of them contains, and no further commit may be reported as durable.
+		old.mayReturn = true
+		b.pipeline.failLocked(syncErr)
+	}
 }
 
 // install publishes shared as the state that readers see. shared must be a sharedTx of the current
@@ -114,28 +141,5 @@ func (b *Backend) install(shared *sharedTx) {
 	b.sizes.measureHoles(shared)
 	if old != nil {
 		old.shared.unref()
-	}
-}
-
-// Origin describes how the backend got its current file. Page IDs and transaction IDs can be compared only between
-// states with the same origin.
-type Origin struct {
-	// Opened is the time of Open, and Replacements the number of times that the file has been replaced since then.
-	Opened       time.Time
-	Replacements int64
-
-	// The other fields describe the last replacement. Defragmented is set if it came from Defrag, and not from Replace.
-	Defragmented          bool
-	SizeBefore, SizeAfter int64 // as in Sizes.File
-}
-
-// Origin returns the origin of the current file. It changes just before readers see a new file.
-func (b *Backend) Origin() Origin { return *b.origin.Load() }
-
-// next returns the origin after a swap.
-func (o Origin) next(kind swapKind, sizeBefore, sizeAfter int64) *Origin {
-	return &Origin{
-		Opened: o.Opened, Replacements: o.Replacements + 1,
-		Defragmented: kind == sameState, SizeBefore: sizeBefore, SizeAfter: sizeAfter,
 	}
 }
