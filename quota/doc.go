@@ -23,16 +23,11 @@
 //
 // # Order of reading
 //
-// This package only compares and refuses. A student of etcd needs these three parts:
+//	limit.go                              Does the write fit?
+//	server/maintenance/nospace/guard.go   Who raises the alarm?
+//	alarms.go                             Who refuses afterwards, also after a restart?
 //
-//	Does the write fit?         limit.go
-//	Who raises the alarm?       server/maintenance/nospace/guard.go
-//	Who refuses afterwards?     Alarms.Check in alarms.go
-//
-// Alarms.Check refuses in two places: server/state/proposal/log.go keeps a put out of the Raft log during an alarm, and
-// server/state/apply/machine.go refuses a put that was already in flight.
-//
-// Upkeep adds the others:
+// # What Upkeep adds
 //
 //	How much must stay free?    internal/reserve, from the measurements of disk_space.go
 //	Is the disk nearly full?    server/maintenance/nospace/disk.go, which raises the same alarm

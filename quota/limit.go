@@ -24,6 +24,15 @@ type Limit struct {
 	Size func() int64
 }
 
+// Admit returns ErrNoSpace if there is not enough space for r. A request that adds no data is always admitted.
+func (l Limit) Admit(r *pb.InternalRaftRequest) error {
+	cost, limit := Cost(r), l.Bytes()
+	if cost == 0 || limit < 0 || l.Size()+cost < limit {
+		return nil
+	}
+	return ErrNoSpace
+}
+
 // Bytes returns the effective limit. It is negative if there is none.
 func (l Limit) Bytes() int64 {
 	if l.Current != nil {
@@ -33,13 +42,4 @@ func (l Limit) Bytes() int64 {
 		return DefaultBytes
 	}
 	return l.MaxBytes
-}
-
-// Admit returns ErrNoSpace if there is not enough space for r. A request that adds no data is always admitted.
-func (l Limit) Admit(r *pb.InternalRaftRequest) error {
-	cost, limit := Cost(r), l.Bytes()
-	if cost == 0 || limit < 0 || l.Size()+cost < limit {
-		return nil
-	}
-	return ErrNoSpace
 }
