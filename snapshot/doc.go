@@ -31,4 +31,10 @@
 //
 // The file formats are those of etcd. This package can restore snapshots saved by etcdctl, and etcd and etcdutl can use
 // the snapshots and data directories that it creates.
+//
+// # Order of reading
+//
+//	save.go          a snapshot gets its name only when it is verified and durable
+//	restore.go       Plan checks the options, the directories and the snapshot
+//	restore_run.go   Run builds the member aside, and publishes it with a rename
 package snapshot

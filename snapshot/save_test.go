@@ -23,7 +23,7 @@ func database(pages int) []byte {
 // chunks returns a Source that delivers the data in chunks of the given size, and then the given error. It reports the
 // number of remaining bytes.
 func chunks(data []byte, size int, end error) Source {
-	return SourceFunc(func() ([]byte, uint64, error) {
+	return Source(func() ([]byte, uint64, error) {
 		if len(data) == 0 {
 			return nil, 0, end
 		}
@@ -78,8 +78,8 @@ func TestTwoSavesAtOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	first, second := withTrailer(database(100)), withTrailer(database(50))
 	rest, tried := chunks(first, 4096, io.EOF), false
-	_, err := Save(t.Context(), SourceFunc(func() ([]byte, uint64, error) {
-		chunk, remaining, err := rest.Next()
+	_, err := Save(t.Context(), Source(func() ([]byte, uint64, error) {
+		chunk, remaining, err := rest()
 		if remaining < uint64(len(first)/2) && !tried {
 			tried = true
 			_, err := Save(t.Context(), chunks(second, 4096, io.EOF), path, SaveOptions{})

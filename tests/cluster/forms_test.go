@@ -56,7 +56,7 @@ func save(t *testing.T, service upkeeppb.MaintenanceClient, compact bool) snapsh
 	stream, err := service.Snapshot(t.Context(), &upkeeppb.SnapshotRequest{Compact: compact})
 	must(t, err)
 	path := filepath.Join(t.TempDir(), "snapshot")
-	saved, err := snapshot.Save(t.Context(), snapshot.SourceFunc(func() ([]byte, uint64, error) {
+	saved, err := snapshot.Save(t.Context(), snapshot.Source(func() ([]byte, uint64, error) {
 		piece, err := stream.Recv()
 		if err != nil {
 			return nil, 0, err
