@@ -60,6 +60,7 @@ func BenchmarkOpen(b *testing.B) {
 			closeStore := func() {
 				f.Store.Close()
 				f.Store.index = nil
+				f.Store.accountant.index.Store(nil)
 				before = heapMB()
 			}
 			proctime.Loop(b, closeStore, func() {

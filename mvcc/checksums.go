@@ -118,7 +118,8 @@ func (c *changeCheck) Next(k, v []byte) error {
 	return r.decode(new(mvccpb.KeyValue))
 }
 
-// deletionsIn returns the changes that a compaction deletes: those in a set if listed is true, and otherwise the others.
+// deletionsIn returns the changes that a compaction deletes: those in a set if listed is true, and otherwise the
+// others.
 func deletionsIn(set *index.Set, listed bool) checksums.Deletions {
 	return func() func(revision.Revision) bool {
 		var cursor index.Cursor

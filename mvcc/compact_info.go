@@ -17,7 +17,8 @@ type CompactionInfo struct {
 	IndexHold    time.Duration // longest time for which the index was locked without a break
 }
 
-// CompactionProgress is the progress of the running compaction. If the compaction was interrupted, only Revision is set.
+// CompactionProgress is the progress of the running compaction. If the compaction was interrupted, only Revision is
+// set.
 type CompactionProgress struct {
 	Revision    int64
 	Done, Total int64 // main revisions, counted from the first one that was examined

@@ -12,8 +12,8 @@ import (
 
 // A write changes only memory: the index, and the open batch of the backend. A crash loses both, but no acknowledged
 // write, because the Raft log has it. The backend commits each batch together with the position of its last log entry.
-// So a start builds the index from the changes in the file, and applies the later entries again, which gives each change
-// the same revision as before. A read at a revision therefore has the same result before and after a crash.
+// So a start builds the index from the changes in the file, and applies the later entries again, which gives each
+// change the same revision as before. A read at a revision therefore has the same result before and after a crash.
 
 // Change is one change of a transaction.
 type Change struct {

@@ -101,7 +101,8 @@ func LockRestore(dir, dataDir string) (io.Closer, error) {
 		}
 		lock, err := backend.LockDir(dir)
 		if err == nil {
-			if _, err = os.Stat(dir); err == nil { // on Windows, the directory may have been removed just before it was locked
+			// On Windows, the directory may have been removed just before it was locked.
+			if _, err = os.Stat(dir); err == nil {
 				return lock, nil
 			}
 			lock.Close()

@@ -28,8 +28,9 @@ func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error)
 	return p.Run(ctx)
 }
 
-// runUnchecked runs a plan whose snapshot has not been checked. After an error, it checks the snapshot itself. A fault in it is the better error
-// to report: it names the user's file instead of the deleted copy, and a full disk does not hide it.
+// runUnchecked runs a plan whose snapshot has not been checked. After an error, it checks the snapshot itself. A fault
+// in it is the better error to report: it names the user's file instead of the deleted copy, and a full disk does not
+// hide it.
 func (p *RestorePlan) runUnchecked(ctx context.Context) (RestoreResult, error) {
 	result, err := p.Run(ctx)
 	if err != nil && !errors.Is(err, backend.ErrLocked) {

@@ -198,7 +198,8 @@ func TestDescendingKeysShareLeaves(t *testing.T) {
 				x.Put(fmt.Appendf(nil, "a%04d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0, noBytes)
 			}
 			for i := range 1000 {
-				x.Put(fmt.Appendf(nil, "b%04d/%d", 1000-i/group, i%group), revision.Revision{Main: 3, Sub: int64(i)}, 0, noBytes)
+				key := fmt.Appendf(nil, "b%04d/%d", 1000-i/group, i%group)
+				x.Put(key, revision.Revision{Main: 3, Sub: int64(i)}, 0, noBytes)
 			}
 			check(t, x)
 			if leaves := x.tree.leaves.Len(); leaves > 3*x.Len()/leafItems {

@@ -96,7 +96,8 @@ func (c *Cursor) End(main int64) error {
 	return err
 }
 
-// skipTo moves past the entries below rev, which the compaction must delete. It returns the next entry, or the zero Entry.
+// skipTo moves past the entries below rev, which the compaction must delete. It returns the next entry, or the zero
+// Entry.
 func (c *Cursor) skipTo(rev revision.Revision) (Entry, error) {
 	for ; ; c.at++ {
 		e, ok := c.peek()

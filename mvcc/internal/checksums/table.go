@@ -102,8 +102,8 @@ func (t *Table) BeginCompaction(main int64, deletions Deletions) {
 	t.view.compacting, t.view.deletions = main, deletions
 }
 
-// EndCompaction drops the checksums of the deleted changes, which the file must no longer have. Readers and Add do not wait for
-// it.
+// EndCompaction drops the checksums of the deleted changes, which the file must no longer have. Readers and Add do not
+// wait for it.
 func (t *Table) EndCompaction() {
 	t.rewriting.Lock()
 	defer t.rewriting.Unlock()
