@@ -3,6 +3,7 @@ package backend
 import (
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 
@@ -14,21 +15,23 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/support/proctime"
 )
 
-// BenchmarkFile reads files whose leaves are scattered, with all of their pages in memory (warm) or none (cold). It
-// shows the gain of each way of reading ahead. TMPDIR must be on a disk.
+// BenchmarkFile reads files with all of their pages in memory (warm) or none (cold). The leaves of all but the new
+// file are scattered. It shows the gain of each way of reading ahead. TMPDIR must be on a disk.
 //
 // A cloud volume limits the operations per second, so look at disk-faults/op too, if the disk of this machine is fast.
 func BenchmarkFile(b *testing.B) {
 	for _, shape := range []struct {
 		name                  string
 		fileBytes, valueBytes int
+		compactions           int
 	}{
-		{"small", LargeBytes / 4, 500},
-		{"large", LargeBytes, 500},
-		{"large-values", LargeBytes, 40 << 10},
+		{"new", LargeBytes / 4, 500, 0},
+		{"small", LargeBytes / 4, 500, 3},
+		{"large", LargeBytes, 500, 3},
+		{"large-values", LargeBytes, 40 << 10, 3},
 	} {
 		b.Run(shape.name, func(b *testing.B) {
-			f := newAgedFile(b, shape.fileBytes, shape.valueBytes)
+			f := newAgedFile(b, shape.fileBytes, shape.valueBytes, shape.compactions)
 			for _, read := range []struct {
 				name string
 				run  func(*testing.B)
@@ -62,12 +65,12 @@ type agedFile struct {
 	revisions []int
 }
 
-func newAgedFile(b *testing.B, fileBytes, valueBytes int) *agedFile {
+func newAgedFile(b *testing.B, fileBytes, valueBytes, compactions int) *agedFile {
 	f := &agedFile{Backend: open(b, Config{NoSync: true, Pace: pace.New(false)})}
 	random := rand.New(rand.NewPCG(1, 1))
 	value := string(make([]byte, valueBytes))
 	next := 2
-	for round := range 4 {
+	for range compactions + 1 {
 		var deletions []Op
 		kept := f.revisions[:0]
 		for _, rev := range f.revisions {
@@ -78,8 +81,8 @@ func newAgedFile(b *testing.B, fileBytes, valueBytes int) *agedFile {
 			}
 		}
 		f.revisions = kept
-		for ; round > 0 && len(deletions) > 0; deletions = deletions[min(500, len(deletions)):] {
-			background(b, f.Backend, deletions[:min(500, len(deletions))])
+		for chunk := range slices.Chunk(deletions, 500) {
+			background(b, f.Backend, chunk)
 		}
 		for ; len(f.revisions) < fileBytes/valueBytes; next++ {
 			put(f.Backend, next, value)

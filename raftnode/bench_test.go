@@ -3,7 +3,6 @@ package raftnode
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/tests/support/proctime"
 )
 
 // nullMachine is a state machine that does nothing.
@@ -72,7 +70,6 @@ func BenchmarkPropose(b *testing.B) {
 				value := make([]byte, 256)
 				b.ReportAllocs()
 				b.SetParallelism((clients + 1) / 2)
-				began, cpuErr := proctime.Of(os.Getpid())
 				b.RunParallel(func(p *testing.PB) {
 					for p.Next() {
 						req := put("some-key")
@@ -82,9 +79,6 @@ func BenchmarkPropose(b *testing.B) {
 						}
 					}
 				})
-				if ended, _ := proctime.Of(os.Getpid()); cpuErr == nil {
-					b.ReportMetric(float64(ended-began)/float64(b.N), "cpu-ns/op")
-				}
 				b.ReportMetric(float64(b.N)/float64(max(1, entries.Load())), "commands/entry")
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "puts/s")
 			})
