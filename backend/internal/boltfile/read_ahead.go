@@ -2,14 +2,11 @@ package boltfile
 
 import "io"
 
-// readAhead reads pages that are mostly requested in ascending order. Copying many pages at once
-// takes a third of the time that it takes to access the same pages one by one in a memory map.
+// readAhead reads the pages of a small file for a check, which mostly requests them in ascending order. bbolt's memory
+// map would load each page on its own, and a Prefetcher serves only large files. BenchmarkFile/new/verify/cold in
+// package backend shows the gain.
 type readAhead struct {
-	file io.ReaderAt
-	// single limits each read to one page or, while they follow each other, to those that are prefetched for one leaf.
-	// Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
-	single bool
-	off    bool // no page is read
+	file io.ReaderAt // nil if no page is read
 
 	buf   []byte
 	first uint64 // number of the first page in buf
@@ -22,7 +19,7 @@ const readAheadBytes = 256 << 10
 
 // page returns the bytes of a page, or nil if it cannot be read. The bytes are valid until the next call.
 func (r *readAhead) page(id, size uint64) []byte {
-	if r.off {
+	if r.file == nil {
 		return nil
 	}
 	if id < r.first || id >= r.first+r.pages {
@@ -43,12 +40,6 @@ func (r *readAhead) read(id, size uint64) {
 		want = r.pages * 2
 	}
 	want = max(1, min(want, readAheadBytes/size))
-	if r.single {
-		want = 1
-		if id == r.first+r.pages && r.used >= r.pages {
-			want = leafPages
-		}
-	}
 	if uint64(len(r.buf)) < want*size {
 		r.buf = make([]byte, want*size)
 	}

@@ -149,8 +149,7 @@ func NewWalker(f *os.File, limit int) (*Walker, error) {
 }
 
 func newWalker(f *os.File, data []byte, limit int, p *Prefetcher) *Walker {
-	ahead := readAhead{file: f, single: len(data) >= LargeBytes}
-	return &Walker{file: f, data: data, ahead: ahead, limit: limit, prefetch: p}
+	return &Walker{file: f, data: data, limit: limit, prefetch: p}
 }
 
 // Close unmaps the file.
