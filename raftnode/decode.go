@@ -37,6 +37,26 @@ func decodeCommands(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalR
 	return append(dst, req), nil
 }
 
+// decodeForApply is like decodeCommands. But if all commands are writes of clients, their keys, values and user names
+// point into data, so that large values are not in memory once more: the store copies what it keeps. Other commands
+// contain names that the state keeps, and these must not keep the whole entry in memory.
+func decodeForApply(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalRaftRequest, error) {
+	req := &pb.InternalRaftRequest{}
+	if req.UnmarshalVTUnsafe(data) != nil {
+		return decodeCommands(data, dst)
+	}
+	commands := req.Batch
+	if len(commands) == 0 {
+		commands = []*pb.InternalRaftRequest{req}
+	}
+	for _, c := range commands {
+		if !isClientWrite(c) {
+			return decodeCommands(data, dst)
+		}
+	}
+	return append(dst, commands...), nil
+}
+
 // unmarshalLeniently decodes a command as etcd does. A client may send a field with the wrong wire type to a member that runs etcd. That
 // member treats the field as unknown, but still writes the command to the log. UnmarshalVT refuses such a command.
 func unmarshalLeniently(data []byte, to *pb.InternalRaftRequest) bool {
