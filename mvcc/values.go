@@ -44,19 +44,6 @@ func (s *Store) release(b *buffer) {
 	s.buffers.Put(b)
 }
 
-// newSingleResult returns the result for one key at the store's revision current, and its empty KV. All parts share
-// one allocation.
-func newSingleResult(current int64) (*RangeResult, *mvccpb.KeyValue) {
-	one := new(struct {
-		res RangeResult
-		kv  mvccpb.KeyValue
-		kvs [1]*mvccpb.KeyValue
-	})
-	one.kvs[0] = &one.kv
-	one.res = RangeResult{KVs: one.kvs[:], Count: 1, Rev: current}
-	return &one.res, &one.kv
-}
-
 // withoutValue sets all fields of kv but the value, which the index does not have.
 func withoutValue(kv *mvccpb.KeyValue, f *index.Found, key []byte) {
 	kv.Key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease = key, f.Created, f.Rev.Main, f.Version, f.Lease
