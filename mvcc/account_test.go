@@ -70,8 +70,8 @@ func (f *fixture) checkAccount() {
 				want += bytes
 			}
 		}
-		if got := a.FreedAt(rev); got != want {
-			f.t.Errorf("a compaction at %d is said to free %d bytes, want %d", rev, got, want)
+		if _, _, freed := a.index.Sizes(rev); freed.Bytes != want {
+			f.t.Errorf("a compaction at %d is said to free %d bytes, want %d", rev, freed.Bytes, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -404,4 +405,9 @@ func TestSlowMemberAppliesItsRemoval(t *testing.T) {
 			t.Errorf("the node stopped with %v, and voters %v", removed.node.Err(), voters)
 		}
 	})
+}
+
+// ProposeConfChange proposes a change through any leader.
+func (n *Node) ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange) (Result, error) {
+	return n.ProposeConfChangeAsLeader(ctx, 0, cc)
 }

@@ -12,8 +12,8 @@ import (
 //     does not ship a command after its call has returned. So once this member has applied an entry of a later term (see Reached), it
 //     has also applied the command, or the command is lost.
 
-// NeverApplied reports whether an error of Propose, ProposeAsLeader or ProposeConfChange proves that the command was not applied and never
-// will be.
+// NeverApplied reports whether an error of Propose, ProposeAsLeader or ProposeConfChangeAsLeader proves that the
+// command was not applied and never will be.
 func NeverApplied(err error) bool {
 	return slices.ContainsFunc([]error{
 		ErrLeaderChanged, ErrNotLeader, ErrNotProposed, ErrPlainLog, ErrRequestTooLarge, ErrTooManyRequests,

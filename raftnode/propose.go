@@ -152,13 +152,9 @@ func (n *Node) identify(req *pb.InternalRaftRequest) (size int, err error) {
 	return size, nil
 }
 
-// ProposeConfChange replicates a membership change, and returns its result when this member has applied it. It sets the ID of the change.
-// The cluster can process only one change at a time, so further changes wait.
-func (n *Node) ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange) (Result, error) {
-	return n.ProposeConfChangeAsLeader(ctx, 0, cc)
-}
-
-// ProposeConfChangeAsLeader is like ProposeConfChange, for changes that only the leader of the given term may decide; see ProposeAsLeader.
+// ProposeConfChangeAsLeader replicates a membership change, and returns its result when this member has applied it. It
+// sets the ID of the change. The cluster can process only one change at a time, so further changes wait. Unless term
+// is 0, only the leader of this term may decide the change; see ProposeAsLeader.
 func (n *Node) ProposeConfChangeAsLeader(ctx context.Context, term uint64, cc *raftpb.ConfChange) (Result, error) {
 	cc.Id = new(n.ids.Next())
 	data, err := proto.Marshal(cc)

@@ -300,3 +300,6 @@ func (e *entry) valid() error {
 
 // noBytes is the size of a put in a test that ignores sizes.
 func noBytes(_, _ int64) int { return 0 }
+
+// New returns an empty index.
+func New() *Index { return indexOf(newTree()) }

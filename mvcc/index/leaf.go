@@ -130,7 +130,7 @@ func (l *leaf) read(key string, fn func(item) bool) bool {
 		}
 		return true
 	}
-	first, _ := search(l.items, key)
+	first := search(l.items, key)
 	for _, it := range l.items[first:] {
 		if !fn(it) {
 			return false
@@ -151,7 +151,7 @@ func (l *leaf) appendPacked(dst []byte, key string, newest *int64) (_ []byte, ke
 		*newest = max(*newest, p.newest)
 	} else {
 		items := l.unpacked()
-		first, _ := search(items, key)
+		first := search(items, key)
 		if keys = len(items) - first; keys == 0 {
 			return dst[:from], 0
 		}
@@ -180,8 +180,8 @@ func (l *leaf) truncate(i int) {
 	l.items, l.tags = l.items[:i], l.tags[:i]
 }
 
-// search returns the position of a key. If the key is missing, ok is false and i is the position at which to insert it.
-func search(items []item, key string) (i int, ok bool) {
+// search returns the position of a key, or the position at which to insert it if it is missing.
+func search(items []item, key string) int {
 	low, high := 0, len(items)
 	for low < high {
 		middle := int(uint(low+high) / 2)
@@ -191,5 +191,5 @@ func search(items []item, key string) (i int, ok bool) {
 			high = middle
 		}
 	}
-	return low, low < len(items) && items[low].key == key
+	return low
 }

@@ -69,7 +69,7 @@ func (t *tree) getOrAdd(key []byte, main int64) *entry {
 		return known.entry
 	}
 	items := s.leaf.items
-	i, _ := search(items, alias(key))
+	i := search(items, alias(key))
 	it := item{key: string(key), entry: new(entry)}
 	t.count++
 	if len(items) < leafItems {

@@ -38,8 +38,6 @@ func (b bound) max(c bound) bound {
 	return c
 }
 
-func (t *tree[V]) len() int { return t.size }
-
 // get returns the value of the span s.
 func (t *tree[V]) get(s span) (value V, ok bool) {
 	for n := t.root; n != nil; {

@@ -142,3 +142,5 @@ func TestTree(t *testing.T) {
 		return b.String()
 	})
 }
+
+func (t *tree[V]) len() int { return t.size }
