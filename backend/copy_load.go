@@ -9,7 +9,7 @@ import (
 )
 
 // loading is the state of a shortcut at the start of a copy: the revisions arrive in order, so a boltfile.Loader can
-// write them as finished pages. BenchmarkFile/large/copy shows the gain over bbolt's transactions.
+// write them as finished pages. BenchmarkFile/new/copy shows the gain over bbolt's transactions.
 type loading struct {
 	// loader writes the revisions of bucket Key to the new file. It is nil once it has passed loadUpTo. If bucket Key
 	// is too small to have pages of its own, no loader is used.

@@ -9,6 +9,7 @@ import (
 )
 
 // compactIndex compacts the index, and tells d which changes to delete.
+// BenchmarkCompactFew shows the gain of a compaction without a hash.
 func (s *Store) compactIndex(ctx context.Context, job *compaction, d *deletion) error {
 	if !job.resumed && s.cfg.SkipCompactionHash != nil && s.cfg.SkipCompactionHash() {
 		dropped, err := walkIndex(ctx, s, func(rest pause) (*index.Dropped, error) {

@@ -10,6 +10,8 @@ import (
 //
 // The result has no KVs, and its Bytes are the total length of the encoded pairs. Encoded reads only ranges, not single
 // keys, and opt must have no Order and no Filter.
+//
+// BenchmarkPage shows the gain over decoding and encoding again.
 func (s *Store) Encoded(ctx context.Context, key, end []byte, opt RangeOptions, add func(pair []byte)) (*RangeResult, error) {
 	if err := s.beginRead(); err != nil {
 		return nil, err

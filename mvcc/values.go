@@ -15,9 +15,6 @@ const (
 	// chunkKeys is the number of keys that a long read handles at once. For each chunk, the read locks the index once,
 	// opens one view of the database, and allocates the memory for all keys and values together.
 	chunkKeys = 1000
-	// denseSpacing is the average distance between revisions below which it is faster to scan the file than to search
-	// for each revision.
-	denseSpacing = 4
 	// searchKeys is the number of revisions that are searched together. Their values stay in the processor's cache
 	// until they are checked.
 	searchKeys = 64
@@ -26,6 +23,7 @@ const (
 )
 
 // buffer is the scratch space of a read. Store.buffers recycles it.
+// BenchmarkPage/random shows the gain.
 type buffer struct {
 	found []index.Found
 	keys  []byte   // the memory of the keys in found, after index.Peek
@@ -138,40 +136,16 @@ func (b *buffer) loadKeys(kvs []mvccpb.KeyValue) int64 {
 var errStop = errors.New("stop")
 
 // fetch fills b.raw with the encoded pairs whose positions are in b.order. It reads them in the order of their
-// revisions, because pairs with similar revisions are close to each other in the file. If the revisions are dense, it
-// scans the file instead of searching for each. It checks all pairs.
+// revisions, because pairs with similar revisions are close to each other in the file. It checks all pairs.
 func (b *buffer) fetch(view *checkedView) error {
 	b.raw = slices.Grow(b.raw[:0], len(b.found))[:len(b.found)]
 	byRevision := func(i, j int32) int { return b.found[i].Rev.Compare(b.found[j].Rev) }
 	if !slices.IsSortedFunc(b.order, byRevision) {
 		slices.SortFunc(b.order, byRevision)
 	}
-	next := 0 // index into b.order of the next pair to read
-	rev := func(n int) revision.Revision { return b.found[b.order[n]].Rev }
-	last := len(b.order) - 1
-	if last > 8 && rev(last).Main-rev(0).Main < int64(denseSpacing*last) {
-		var from, to [revision.TombstoneLen]byte
-		steps := 0
-		err := view.Scan(revision.AppendKey(from[:0], rev(0), false), revision.AppendKey(to[:0], rev(last), true),
-			func(k, v []byte) error {
-				if at, _, err := revision.ParseKey(k); err != nil {
-					return fmt.Errorf("%w: %w", ErrCorrupt, err)
-				} else if at == rev(next) {
-					if err := view.checkPair(&b.found[b.order[next]], v); err != nil {
-						return err
-					}
-					b.raw[b.order[next]] = v
-					next++
-				}
-				// Give up if the scan finds little, because large transactions have many changes in one revision.
-				if steps++; next > last || steps > last+2*denseSpacing*next {
-					return errStop
-				}
-				return nil
-			})
-		if err != nil && err != errStop {
-			return view.damaged(err)
-		}
+	next, err := b.scanIfDense(view)
+	if err != nil {
+		return err
 	}
 	for group := range slices.Chunk(b.order[next:], searchKeys) {
 		if err := b.search(view, group); err != nil {

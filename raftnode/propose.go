@@ -104,6 +104,8 @@ func (n *Node) propose(
 // command alone, although the calls for many more are about to run. Each entry costs a turn of the loop and a sync, however few commands
 // it has. Therefore a call that finds the queue empty lets the waiting goroutines run before it wakes the loop. With 10 to 1000 clients,
 // this saves about a tenth of the processor time of a put. The loop itself must not yield, because that would delay heartbeats.
+//
+// BenchmarkPropose shows the gain.
 func (n *Node) submit(p *proposal) {
 	if !p.clients || n.loop.crowd.arrivesAlone() {
 		n.loop.proposals.put(p)

@@ -23,6 +23,7 @@ func (x *Index) CountUpTo(span Span, main, limit int64) int64 {
 // leaf. The number is valid for reads at or above that revision. The encoding is revision<<livingBits | keys. Each
 // change of the leaf resets it to 0, which means unknown. Several readers may store it at the same time, because they
 // all store the same value.
+// BenchmarkCount shows the gain.
 type living struct{ atomic.Int64 }
 
 // livingBits is the number of bits for the number of keys. It must be large enough for leafItems.

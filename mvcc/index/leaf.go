@@ -103,8 +103,8 @@ func tagOf(key string) byte { return byte(maphash.String(tagSeed, key)) }
 // get returns the item of a key. ok is false if the key is unknown.
 //
 // A binary search would compare eight keys, each at another place in memory, and most of its time would be cache misses. The tags of
-// a full leaf fit into two cache lines, and usually only one key has the right tag. With a million keys, this saves more than a tenth
-// of the processor time of a whole get.
+// a full leaf fit into two cache lines, and usually only one key has the right tag. BenchmarkRange/one in package mvcc
+// shows the gain.
 func (l *leaf) get(key string) (it item, ok bool) {
 	items, tag := l.open(), tagOf(key)
 	for i := 0; ; i++ {

@@ -72,6 +72,7 @@ func (s *Set) sort() {
 }
 
 // Cursor speeds up calls of Contains in ascending order. The zero value is ready for use.
+// BenchmarkCompactFew in package mvcc shows the gain.
 type Cursor struct {
 	number int64
 	block  *block // nil if the set has no such block

@@ -16,6 +16,8 @@ var fillZeroes [fillBytes]byte
 //
 // written is the size of the last write. A large one gets no zeroes: they would serve only one more such write, and
 // take longer than the commit of the journal that they save.
+//
+// BenchmarkSync shows the gain.
 func (w *WAL) fillAhead(written int) {
 	if w.off <= w.filled || w.options.NoSync || w.options.NoFill {
 		return

@@ -82,6 +82,7 @@ var dataEnd = vfs.DataEnd
 
 // readSegment reads a segment into buf, or into a new buffer if that is too small. To save time and memory, the zeroes at the end are only
 // counted. They can be most of a segment.
+// BenchmarkLoad shows the gain.
 func readSegment(fsys vfs.FS, path string, buf []byte) (seg []byte, zeroes int64, err error) {
 	f, err := fsys.Open(path)
 	if err != nil {

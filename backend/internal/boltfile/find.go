@@ -23,6 +23,8 @@ const (
 //
 // FindAll is only a shortcut. It sets a value to nil if the key is missing, if a page looks corrupt, or if the bucket
 // is inline. The caller must ask bbolt for these keys.
+//
+// BenchmarkPage/random in package mvcc shows the gain.
 func FindAll(bucket *bolt.Bucket, keys, values [][]byte) {
 	clear(values)
 	tx := bucket.Tx()

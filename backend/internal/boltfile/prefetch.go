@@ -37,6 +37,8 @@ const (
 //
 // It only affects the speed, so it ignores errors, and the scan may change to another transaction at any time. The zero
 // value is ready to use, by one goroutine.
+//
+// BenchmarkFile/large/hash/cold in package backend shows the gain.
 type Prefetcher struct {
 	// Wanted, if set, reports whether the scan needs a key in [low,high). A nil high means no upper bound.
 	Wanted func(low, high []byte) bool

@@ -16,6 +16,8 @@ import (
 // busy disk, two such reads can stop a member with two processors, including its writes. A goroutine that waits in a
 // system call gives its processor away. A read therefore first loads its pages through the file descriptor. This takes
 // several times as long as a read from memory, so it happens only while the process reads from a disk.
+//
+// BenchmarkFile/large/get/cold in package backend counts the page faults that remain.
 type ColdReads struct {
 	next   atomic.Int64 // the time of the next sample, in Unix nanoseconds
 	blocks atomic.Int64 // the result of blocksRead at the last sample

@@ -17,6 +17,7 @@ var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 
 // hashBufferBytes is the size of the blocks that are hashed. A CRC of long blocks is so much faster than one of single
 // keys and values that it pays for the copy.
+// BenchmarkFile/new/hash/warm in package backend shows the gain.
 const hashBufferBytes = 16 << 10
 
 // Hash hashes a whole file. It works in chunks, and rests between them for as long as the

@@ -20,6 +20,7 @@ var filtered = sync.OnceValue(func() bool {
 // inMemory reports whether a part of a memory map, of at most warmerBytes, is completely in the
 // kernel's page cache. Asking the kernel takes a fraction of the time needed to read the pages. If
 // a seccomp filter is active, inMemory does not ask, and returns false.
+// BenchmarkFile/new/hash/warm in package backend shows the gain.
 func inMemory(address, size uintptr) bool {
 	if filtered() {
 		return false

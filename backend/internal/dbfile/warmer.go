@@ -14,6 +14,7 @@ import (
 // is not in memory would otherwise be loaded on its own, by a page fault. That takes ten times as
 // long per byte. Go's scheduler does not notice page faults, so no other goroutine can use the
 // processor meanwhile.
+// BenchmarkFile/new/hash/cold in package backend shows the gain.
 type warmer struct {
 	file     io.ReaderAt
 	base     uintptr // address of the memory map, 0 if there is none
