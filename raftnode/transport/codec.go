@@ -21,6 +21,7 @@ const maxMessageBytes = 1<<31 - 1
 // codec is gRPC's protobuf codec with a faster path for batches of raft messages. outBatch is encoded directly from raft's messages into a
 // pooled buffer, and inBatch is decoded directly from the received buffer. So the bytes of an entry are copied only once on each side. The
 // encoding is that of peerpb.RaftBatch. All other messages are passed to gRPC's codec.
+// BenchmarkSend shows the gain.
 type codec struct{ buffers *buffers.Pool }
 
 // outBatch is a RaftBatch to send.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -307,20 +308,33 @@ func TestCodecIsRaftBatch(t *testing.T) {
 	}
 }
 
+// BenchmarkSend encodes and decodes a batch, with our codec and with that of gRPC.
 func BenchmarkSend(b *testing.B) {
 	m := message(raftpb.MsgApp, 1, 2, 1, strings.Repeat("x", 512), strings.Repeat("y", 512))
 	out := &outBatch{messages: []*raftpb.Message{m, m, m, m}}
 	in := new(inBatch)
-	b.ReportAllocs()
 	c := codec{new(buffers.Pool)}
-	proctime.Loop(b, nil, func() {
-		encoded, err := c.Marshal(out)
-		if err == nil {
-			err = c.Unmarshal(encoded, in)
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
-		encoded.Free()
+	b.Run("own", func(b *testing.B) {
+		proctime.Loop(b, nil, func() {
+			encoded, err := c.Marshal(out)
+			if err := cmp.Or(err, c.Unmarshal(encoded, in)); err != nil {
+				b.Fatal(err)
+			}
+			encoded.Free()
+		})
+	})
+	b.Run("gRPC", func(b *testing.B) {
+		proctime.Loop(b, nil, func() {
+			sent, received := new(peerpb.RaftBatch), new(inBatch)
+			for _, m := range out.messages {
+				data, _ := proto.Marshal(m) // fails only for a missing required field
+				sent.Messages = append(sent.Messages, data)
+			}
+			encoded, err := c.Marshal(sent)
+			if err := cmp.Or(err, c.Unmarshal(encoded, &received.RaftBatch), received.unpack()); err != nil {
+				b.Fatal(err)
+			}
+			encoded.Free()
+		})
 	})
 }

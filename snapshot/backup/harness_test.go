@@ -35,11 +35,13 @@ type member struct {
 
 func newMember(t testing.TB) *member { return openMember(t, filepath.Join(t.TempDir(), "db")) }
 
-func openMember(t testing.TB, path string) *member {
+func openMember(t testing.TB, path string) *member { return openPacedMember(t, path, nil) }
+
+func openPacedMember(t testing.TB, path string, g *pace.Governor) *member {
 	t.Helper()
 	m := &member{t: t, path: path}
 	var err error
-	m.backend, err = backend.Open(backend.Config{Path: path, BatchInterval: time.Millisecond, NoSync: true})
+	m.backend, err = backend.Open(backend.Config{Path: path, BatchInterval: time.Millisecond, NoSync: true, Pace: g})
 	must(t, err)
 	m.store, err = mvcc.Open(m.backend, mvcc.Config{CompactionSleep: time.Microsecond})
 	must(t, err)
