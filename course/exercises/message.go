@@ -13,23 +13,20 @@ var (
 	messageStart = regexp.MustCompile(`^\s+([a-z0-9_]+\.go):\d+: ?(.*)$`)
 	// resultLine matches the lines in which the testing package reports which tests run, pass and fail.
 	resultLine = regexp.MustCompile(`^\s*(=== |--- |FAIL|PASS|ok |exit status)`)
-	// crash matches the first line of a panic or a fatal error. solutionLine matches a position in the student's file,
-	// as in the stack trace of a panic.
-	crash        = regexp.MustCompile(`(?m)^(panic|fatal error): .*$`)
-	solutionLine = regexp.MustCompile(`solution\.go:\d+`)
+	// crash matches the first line of a panic or a fatal error. ownFrame matches a call of one of this module's
+	// functions in its stack trace, with the name of the file and the line.
+	crash    = regexp.MustCompile(`(?m)^(panic|fatal error): .*$`)
+	ownFrame = regexp.MustCompile(`(?m)^github\.com/upkeep-kv/upkeep/.*\n\t.*/([^/]+\.go:\d+)`)
 	// scriptStart matches the position of a command in a datadriven script.
 	scriptStart = regexp.MustCompile(`^\s*(testdata/\S+):(\d+):`)
 )
 
 // firstMessage returns the lines of the first message in the output of a failed test. If the test has panicked, it
-// returns only the reason for the panic.
+// returns only the reason and the place of the panic.
 func firstMessage(out string) []string {
 	if reason := crash.FindString(out); reason != "" {
 		reason, _, _ = strings.Cut(reason, " [recovered")
-		if line := solutionLine.FindString(out); line != "" {
-			reason += " (" + line + ")"
-		}
-		return []string{reason}
+		return []string{reason + placeOfPanic(out)}
 	}
 	var lines []string
 	for line := range strings.Lines(out) {
@@ -48,6 +45,26 @@ func firstMessage(out string) []string {
 		return []string{"The test failed without a message."}
 	}
 	return append(lines[:1], dedent(lines[1:])...)
+}
+
+// placeOfPanic returns the line of the student's file that has led to a panic. If a wrong result makes a caller panic,
+// it returns the line of this caller. The result is "" or in parentheses.
+func placeOfPanic(out string) string {
+	_, trace, _ := strings.Cut(out[crash.FindStringIndex(out)[0]:], "\ngoroutine ")
+	trace, _, _ = strings.Cut(trace, "\n\n")
+	if last := strings.LastIndex(trace, "\npanic("); last >= 0 { // the frames above it have only passed the panic on
+		trace = trace[last:]
+	}
+	frames := ownFrame.FindAllStringSubmatch(trace, -1)
+	for _, frame := range frames {
+		if place := strings.TrimPrefix(frame[1], "exercise_"); strings.HasPrefix(place, "solution.go:") {
+			return " (" + place + ")"
+		}
+	}
+	if len(frames) == 0 {
+		return ""
+	}
+	return " (" + frames[0][1] + ", outside of your solution; check the results that it gets from you)"
 }
 
 // dedent removes the indentation that all lines have in common.
