@@ -90,6 +90,7 @@ func (p *prompt) play(ctx context.Context) (failure error) {
 		case plain == "help" || plain == "?":
 			fmt.Fprintln(p.out, help(p.cluster.Supports))
 		default:
+			p.out.noteCommand()
 			p.editor.Run(ctx, quit, func(ctx context.Context) { err = p.attempt(ctx, line) })
 			if err != nil && p.script && failure == nil && !errors.Is(err, engine.ErrUnconfirmed) {
 				failure = fmt.Errorf("the command %q has failed: %w", line, err)

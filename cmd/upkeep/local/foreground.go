@@ -59,7 +59,7 @@ func (o *options) runForUser(ctx context.Context, out *quietOutput, color bool, 
 	defer out.giveUp()
 	return o.withWorkspace(ctx, out.out, func(w *workspace) error {
 		w.quit, w.config.Out, w.config.Palette.On = quit, out, color
-		if o.terminal {
+		if o.mode != "start" {
 			w.config.ExpectReport = out.expectReport
 			w.config.Engine.Report = func(r history.Report) {
 				if ctx.Err() == nil {

@@ -12,5 +12,5 @@ func TestDemo(t *testing.T) {
 	d.run("upkeep local stop")
 	d.exits(1, `printf '%s\n' 'advance 1m' 'write 20 big 1MB' compact defrag disarm 'advance 20m' \
 		'get zip/catalog --keys-only -w fields' | upkeep local --demo --clock 0 --base-port $port`,
-		"was refused: .*space exceeded", "disarmed the NOSPACE alarm", `"Version" : 4\n`)
+		"was refused: .*space exceeded", `NOSPACE of m\d is cleared|disarmed the NOSPACE alarm`, `"Version" : 4\n`)
 }
