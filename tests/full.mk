@@ -10,7 +10,7 @@ $(foreach part,$(INTEROP_PARTS),$(eval $(part).packages = ./tests/e2e/$(subst in
 full-interop: $(addprefix full-,$(INTEROP_PARTS))
 
 # These parts run packages of tests in their long form. tests/support/longrun divides SECONDS among the random tests.
-LONG_PARTS  := code virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser course
+LONG_PARTS  := code virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser firefox course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
 LIBRARY_PARTS := libraries-suites libraries-holders libraries-other
 FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) $(LIBRARY_PARTS) dist laptop cross vet simulate fuzz prove-1 prove-2
@@ -23,12 +23,15 @@ steps.packages      = ./tests/e2e/steps
 overload.packages   = ./tests/e2e/overload
 kubernetes.packages = ./tests/e2e/interop/kubernetes
 browser.packages    = ./tests/e2e/interop/console
+firefox.packages    = $(browser.packages)
 course.packages     = ./cmd/upkeep/learn/... ./tests/e2e/manual
 # This part takes all other packages, so a new one needs no entry. The part dist runs tests/e2e/install.
 processes.packages  = $(call without,$(E2E),./tests/e2e/interop/... ./tests/e2e/install \
 	$(steps.packages) $(overload.packages) $(course.packages))
 
 full-race: FLAGS := -race
+full-firefox: FLAGS := -run '^TestPlayground$$'
+full-firefox: export UPKEEP_TEST_BROWSER = $(or $(FIREFOX),firefox-esr)
 $(addprefix full-,$(LONG_PARTS)): full-%: build peer
 	@$(BUILT); UPKEEP_TEST_SECONDS=$(SECONDS) $(REPORT) -times $(BIN)/times-$*.txt \
 		-packages $(words $(shell $(GO) list $($*.packages))) \

@@ -40,11 +40,16 @@ func TestTypesOfLibraryTests(t *testing.T) {
 		"--strict", "--ignore-missing-imports", "--no-site-packages", "--cache-dir="+os.DevNull, ".")
 }
 
-// TestTypesOfLibraryTestsInNode works on a copy, because the types come with the packages.
-func TestTypesOfLibraryTestsInNode(t *testing.T) {
+func TestTypesOfLibraryTestsInNode(t *testing.T) { checkNodePackage(t, "tests/libraries/node") }
+
+func TestTypesOfFirefoxDriver(t *testing.T) { checkNodePackage(t, "tests/support/browser/firefox") }
+
+// checkNodePackage works on a copy of a directory, because the types come with the packages.
+func checkNodePackage(t *testing.T, path string) {
+	t.Helper()
 	typeScript(t) // skips the test without npm
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, "tests", "libraries", "node"))); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, path))); err != nil {
 		t.Fatal(err)
 	}
 	checkTypes(t, dir, "sh", "-c", "npm ci --no-audit --no-fund --ignore-scripts --prefer-offline && npm run types")

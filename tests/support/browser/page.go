@@ -2,6 +2,7 @@ package browser
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,14 +14,13 @@ import (
 type Page struct {
 	t        testing.TB
 	origin   string
-	protocol *protocol
-	session  string
+	driver   driver
 	expected *[]string // texts of errors that do not fail the test
 }
 
-func (p *Page) call(method string, params, result any) {
+func (p *Page) must(err error) {
 	p.t.Helper()
-	if err := p.protocol.call(p.session, method, params, result); err != nil {
+	if err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -28,7 +28,7 @@ func (p *Page) call(method string, params, result any) {
 // Open navigates to a path of the origin.
 func (p *Page) Open(path string) {
 	p.t.Helper()
-	p.call("Page.navigate", map[string]any{"url": p.origin + path}, nil)
+	p.must(p.driver.navigate(p.origin + path))
 	p.Wait("page", "document.body !== null")
 }
 
@@ -45,51 +45,25 @@ func (p *Page) For(t testing.TB) *Page {
 // Size sets the size of the window and the preferred color scheme, dark or light.
 func (p *Page) Size(width, height int, dark bool) {
 	p.t.Helper()
-	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
-	p.prefer(dark, "reduce")
-}
-
-func (p *Page) prefer(dark bool, motion string) {
-	p.t.Helper()
-	scheme := map[bool]string{true: "dark", false: "light"}[dark]
-	p.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{
-		{"name": "prefers-color-scheme", "value": scheme}, {"name": "prefers-reduced-motion", "value": motion},
-	}}, nil)
+	p.must(p.driver.resize(width, height))
+	p.must(p.driver.prefer(dark, false))
 }
 
 // Move lets the page move its pictures. After [Page.Size], it shows them one step at a time, for users who prefer reduced motion.
 func (p *Page) Move() {
 	p.t.Helper()
-	p.prefer(false, "no-preference")
+	p.must(p.driver.prefer(false, true))
 }
 
 // Eval evaluates a JavaScript expression and returns its value. If the value is a promise, Eval waits for its result.
 func (p *Page) Eval(expression string) any {
 	p.t.Helper()
-	value, err := p.evaluate(expression)
+	value, err := p.driver.evaluate(expression)
 	if err != nil {
 		p.t.Fatalf("%s: %v", expression, err)
 	}
 	return value
 }
-
-func (p *Page) evaluate(expression string) (any, error) {
-	var out struct {
-		Result           struct{ Value any }
-		ExceptionDetails json.RawMessage
-	}
-	params := map[string]any{"expression": expression, "awaitPromise": true, "returnByValue": true}
-	if err := p.protocol.call(p.session, "Runtime.evaluate", params, &out); err != nil {
-		return nil, err
-	}
-	if out.ExceptionDetails != nil {
-		return nil, fmt.Errorf("exception %s", out.ExceptionDetails)
-	}
-	return out.Result.Value, nil
-}
-
-// leftPage is part of the error message if the browser leaves the page while it evaluates an expression.
-const leftPage = "Inspected target navigated or closed"
 
 // Wait evaluates a JavaScript expression until its value is neither null, false nor empty, and returns that value. If
 // the browser leaves the page in the meantime, Wait continues on the next page. awaited describes the value in the
@@ -98,8 +72,8 @@ func (p *Page) Wait(awaited, expression string) any {
 	p.t.Helper()
 	const pause = 30 * time.Millisecond
 	for until := time.Now().Add(patience); time.Now().Before(until); time.Sleep(pause) {
-		value, err := p.evaluate(expression)
-		if err != nil && !strings.Contains(err.Error(), leftPage) {
+		value, err := p.driver.evaluate(expression)
+		if err != nil && !errors.Is(err, errLeftPage) {
 			p.t.Fatalf("%s: %v", expression, err)
 		}
 		if value != nil && value != false && value != "" {
@@ -144,7 +118,7 @@ func (p *Page) find(selector, text string) (x, y float64) {
 
 func (p *Page) mouse(kind string, x, y float64, buttons int) {
 	p.t.Helper()
-	p.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": x, "y": y, "button": "left", "buttons": buttons, "clickCount": 1}, nil)
+	p.must(p.driver.mouse(mouseEvent{Type: kind, X: x, Y: y, Button: "left", Buttons: buttons, ClickCount: 1}))
 }
 
 // expectClick is a JavaScript expression. It notes whether the next click reaches the element that place has found. If
@@ -179,8 +153,7 @@ func (p *Page) DoubleClick(selector, text string) {
 	x, y := p.find(selector, text)
 	for _, count := range []int{1, 2} {
 		for _, kind := range []string{"mousePressed", "mouseReleased"} {
-			params := map[string]any{"type": kind, "x": x, "y": y, "button": "left", "clickCount": count}
-			p.call("Input.dispatchMouseEvent", params, nil)
+			p.must(p.driver.mouse(mouseEvent{Type: kind, X: x, Y: y, Button: "left", ClickCount: count}))
 		}
 	}
 }
@@ -198,34 +171,13 @@ func (p *Page) Drag(selector, target, text string) {
 	p.mouse("mouseReleased", toX, toY, 0)
 }
 
-// keyCodes maps keys that type no letter to their Windows virtual-key codes. The DevTools protocol uses these codes on
-// all systems.
-var keyCodes = map[string]int{
-	"Tab": 9, "Enter": 13, "Escape": 27, "End": 35, "Home": 36, "ArrowLeft": 37, "ArrowUp": 38, "ArrowRight": 39, "ArrowDown": 40, "Backspace": 8,
-	" ": 32, "PageUp": 33, "PageDown": 34, "F5": 116,
-}
-
 // Press presses the keys one after the other. Examples are "Tab", "ArrowLeft" and "a"; "Shift+Tab" holds Shift while
 // pressing Tab.
 func (p *Page) Press(keys ...string) {
 	p.t.Helper()
 	for _, key := range keys {
-		params := map[string]any{"type": "keyDown"}
-		if rest, shift := strings.CutPrefix(key, "Shift+"); shift {
-			key = rest
-			params["modifiers"] = 8
-		}
-		params["key"], params["code"], params["windowsVirtualKeyCode"] = key, key, keyCodes[key]
-		if len(key) == 1 {
-			params["text"] = key
-		}
-		if key == "Enter" {
-			params["text"] = "\r"
-		}
-		p.call("Input.dispatchKeyEvent", params, nil)
-		params["type"] = "keyUp"
-		delete(params, "text")
-		p.call("Input.dispatchKeyEvent", params, nil)
+		plain, shift := strings.CutPrefix(key, "Shift+")
+		p.must(p.driver.press(plain, shift))
 	}
 }
 
@@ -233,14 +185,13 @@ func (p *Page) Press(keys ...string) {
 func (p *Page) Type(text string) {
 	p.t.Helper()
 	p.Eval("document.activeElement.select?.()")
-	p.call("Input.insertText", map[string]any{"text": text}, nil)
+	p.must(p.driver.insert(text))
 }
 
 // Paste inserts the text of the clipboard into the focused field.
 func (p *Page) Paste() {
 	p.t.Helper()
-	p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "commands": []string{"paste"}}, nil)
-	p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyUp"}, nil)
+	p.must(p.driver.paste())
 }
 
 // Fill clicks a field and replaces its text.
@@ -253,17 +204,15 @@ func (p *Page) Fill(selector, text string) {
 // SaveDownloads makes the browser save the files that the page downloads in dir.
 func (p *Page) SaveDownloads(dir string) {
 	p.t.Helper()
-	if err := p.protocol.call("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir}, nil); err != nil {
-		p.t.Fatal(err)
-	}
+	p.must(p.driver.saveDownloads(dir))
 }
 
 // Picture returns a screenshot of the window as PNG.
 func (p *Page) Picture() []byte {
 	p.t.Helper()
-	var out struct{ Data []byte }
-	p.call("Page.captureScreenshot", map[string]any{"format": "png"}, &out)
-	return out.Data
+	png, err := p.driver.screenshot()
+	p.must(err)
+	return png
 }
 
 func quote(text string) string {

@@ -77,6 +77,12 @@ func (p tab) enter(line string) {
 func (p tab) run(line, want string) {
 	p.t.Helper()
 	p.enter(line)
+	p.ends(line, want)
+}
+
+// ends waits until a line is the last one in the terminal and has ended, and checks that its output contains a text.
+func (p tab) ends(line, want string) {
+	p.t.Helper()
 	p.until("the end of "+line, fmt.Sprintf(`[...document.querySelectorAll("#log .run code")].at(-1)?.textContent === %q && !document.querySelector("#log .stop")`, line))
 	if got := p.Eval(lastOutput).(string); !strings.Contains(got, want) {
 		p.t.Fatalf("%s has printed %q, without %q", line, got, want)
@@ -100,7 +106,8 @@ func (p tab) press(selector, text string) {
 // fetch sends a request as the console does. Both parameters are JavaScript: the arguments of fetch, and the result for the response r.
 func (p tab) fetch(arguments, result string) any {
 	p.t.Helper()
-	p.Eval(fmt.Sprintf(`window.fetched = undefined; void %s.defaultView.fetch(%s).then(async (r) => { window.fetched = await %s; })`, inner, arguments, result))
+	p.Eval(fmt.Sprintf(`window.fetched = undefined,
+		void %s.defaultView.fetch(%s).then(async (r) => { window.fetched = await %s; })`, inner, arguments, result))
 	p.until("the response to "+arguments, "window.fetched !== undefined")
 	return p.Eval("window.fetched")
 }
