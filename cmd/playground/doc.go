@@ -6,6 +6,8 @@
 // Package site builds the static files. The page talks to [Tab] only by HTTP requests, which never reach a network:
 //
 //	POST /start      starts the cluster; the body says what to start, such as "lab/3"
+//	POST /check      checks the uploaded snapshot, instead of starting a cluster
+//	POST /commands   returns the commands in a text from a guide
 //	POST /terminal   runs a script in the shell, and streams its output
 //	POST /input      passes typed lines to a running script
 //	POST /complete   returns the words that can end the command line in the body

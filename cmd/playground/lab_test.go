@@ -1,6 +1,7 @@
 package playground
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -58,22 +59,58 @@ func TestTyposAreNotOwnCommands(t *testing.T) {
 	}
 }
 
-// TestOwnCompactionOffersToRepeat compacts beyond the revision of a lab, whose own compaction then fails.
-func TestOwnCompactionOffersToRepeat(t *testing.T) {
-	for _, lesson := range []string{"lab/3", "lab/5"} {
+// skipUntil skips steps until the next command of the lab contains a text.
+func (u user) skipUntil(text string) {
+	u.t.Helper()
+	for !strings.Contains(u.session.Next(), text) {
+		if err := u.session.Skip(u.t.Context()); err != nil {
+			u.t.Fatal(err)
+		}
+	}
+}
+
+// TestLaterCompactionCounts compacts beyond the revision of a lab, whose own compaction would then fail.
+func TestLaterCompactionCounts(t *testing.T) {
+	for lesson, c := range map[string]struct{ script, next string }{
+		"lab/3": {"etcdctl compaction $rev", " get k --rev=5"},
+		"lab/5": {"etcdctl del '' --prefix; etcdctl compaction $rev", " defrag "},
+	} {
 		t.Run(lesson, func(t *testing.T) {
 			u := openTab(t, lesson)
-			for !strings.Contains(u.session.Next(), " compact ") {
-				if err := u.session.Skip(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-			}
-			u.types("etcdctl del '' --prefix; etcdctl compaction $rev", "compacted revision")
-			compaction := strings.Replace(u.session.Next(), "upkeepctl compact", "etcdctl compaction", 1)
-			u.types(compaction, "has been compacted")
-			if s := u.session.State(); !s.Steps[s.Step].Disturbed {
-				t.Errorf("there is no offer to repeat: %+v", s.Steps[s.Step])
+			u.skipUntil(" compact ")
+			u.types(c.script, "compacted revision")
+			if next, s := u.session.Next(), u.session.State(); !strings.Contains(next, c.next) || !s.Strayed {
+				t.Errorf("the next command is %q; the lab has noticed the difference: %v", next, s.Strayed)
 			}
 		})
+	}
+}
+
+func TestSkipContinuesAfterAFailure(t *testing.T) {
+	u := openTab(t, "lab/5")
+	u.skipUntil(" compact ")
+	u.types("stop 2", "") // the member to defragment
+	if err := u.session.Skip(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s := u.session.State()
+	if result := s.Steps[s.Step-1].Result; !strings.Contains(result, "$ status\n") {
+		t.Errorf("the step has omitted its last command:\n%s", result)
+	}
+}
+
+func TestOwnCommandsAreMentionedOnce(t *testing.T) {
+	u := openTab(t, "lab/1")
+	u.types("etcdctl defrag", "Finished")
+	for _, answer := range []string{"", "2", "", "", "8", "8"} {
+		var err error
+		if answer == "" {
+			err = u.session.RunStep(t.Context())
+		} else {
+			_, err = u.session.Answer(t.Context(), answer)
+		}
+		if s := fmt.Sprint(u.session.State()); err != nil || strings.Count(s, "commands of your own") != 1 {
+			t.Fatalf("%v\n%s", err, s)
+		}
 	}
 }

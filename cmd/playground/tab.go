@@ -18,6 +18,7 @@ import (
 )
 
 // Tab serves the requests of the page. The first one must be /start, and must have ended before the next one begins.
+// A tab that gets /check gets no other request.
 type Tab struct {
 	// Dir is the working directory. It is empty, apart from an uploaded snapshot.
 	Dir string
@@ -41,7 +42,7 @@ type Tab struct {
 func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	own := map[string]func(context.Context, string, io.Writer) error{
 		"/start": t.start, "/terminal": t.terminal, "/complete": t.complete, "/freeze": t.freeze,
-		"/input": t.input, "/last-get": t.tellGet,
+		"/input": t.input, "/last-get": t.tellGet, "/commands": tellCommands, "/check": t.check,
 	}[r.URL.Path]
 	if own == nil {
 		t.console.ServeHTTP(w, r)
@@ -109,6 +110,12 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 	}
 	t.console = t.session.Observe(config.Handler())
 	_, err = t.cluster.Recording(ctx, 0) // starts the recording
+	return err
+}
+
+// check returns an error unless a cluster can start from the uploaded snapshot.
+func (t *Tab) check(ctx context.Context, _ string, _ io.Writer) error {
+	_, err := copyUpload(ctx, t.Dir)
 	return err
 }
 

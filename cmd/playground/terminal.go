@@ -2,6 +2,7 @@ package playground
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,6 +16,8 @@ import (
 )
 
 const help = `etcdctl …           the client, also as etcdutl and upkeepctl; it talks to m1
+undo 5              reverts the changes of revision 5
+diff 5              shows what has changed since revision 5
 etcd FLAGS          restarts the members with these flags; try etcd --help
 fill                overwrites one key until the database is full
 write 20 k# 10KB    puts 20 values of 10 KB, under the keys k1 to k20
@@ -22,6 +25,7 @@ status              shows the members
 kill leader         causes a fault; help faults lists all of them
 wait 1h             lets time pass
 code 1              in a lab: shows a function of etcd next to that of Upkeep
+again               in a lab: repeats the last question on a clean cluster
 `
 
 const shellHelp = `
@@ -36,6 +40,10 @@ Tab completes a word, and Ctrl-C ends a command. You can paste several lines.
 func (t *Tab) commands() map[string]shell.Command {
 	return map[string]shell.Command{
 		"help": t.help,
+		"again": func(context.Context, *shell.Call) error { // in a lab, this line does not get past the page
+			return errors.New("again, alone on its line, repeats the last question of a lab; " +
+				"for a new cluster, press “Start again”")
+		},
 		"fill": func(ctx context.Context, c *shell.Call) error {
 			if len(c.Args) > 0 {
 				return fmt.Errorf("fill has no arguments, but got %q", c.Args)
@@ -71,6 +79,14 @@ func (t *Tab) terminal(ctx context.Context, request string, out io.Writer) error
 	more := func(context.Context) (string, error) { return keys.readLine(askForMore) }
 	terminal := shell.Terminal{Out: limited, Keyboard: keys, More: more, Around: t.session.Typed}
 	_ = t.shell.Run(ctx, script, terminal) // the output has the errors
+	return nil
+}
+
+// tellCommands writes the commands in a text from a guide, each with its prompt.
+func tellCommands(_ context.Context, text string, out io.Writer) error {
+	for _, command := range shell.Prompted(text) {
+		fmt.Fprintln(out, "$", command)
+	}
 	return nil
 }
 

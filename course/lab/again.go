@@ -3,6 +3,8 @@ package lab
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // A learner whose own commands have disturbed a question can repeat it. The program that owns the cluster then starts a
@@ -15,8 +17,17 @@ type Repeat struct {
 	Score Score `json:"score"`
 }
 
-// ownCommands precedes the verdict if the learner has run a command that the lab did not ask for, other than a read.
+// ownCommands is for a learner who has run a command that the lab did not ask for, other than a read.
 const ownCommands = "You have run commands of your own, so your cluster may differ from an untouched one. "
+
+// ownCommandsLocked returns ownCommands if it applies, and no step shows it yet. Otherwise, it returns "".
+func (s *Session) ownCommandsLocked() string {
+	shows := func(p progress) bool { return strings.Contains(p.result+p.verdict, strings.TrimSpace(ownCommands)) }
+	if !s.mu.authorship.strayed() || slices.ContainsFunc(s.mu.steps, shows) {
+		return ""
+	}
+	return ownCommands
+}
 
 // Replay takes a new session to a step. It runs the lab's commands before this step, and omits the questions.
 func (s *Session) Replay(ctx context.Context, to Repeat) error {

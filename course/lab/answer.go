@@ -53,8 +53,9 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 		s.change(func() {
 			p := &s.mu.steps[index]
 			p.result = "No. " + cmp.Or(reason, q.Else)
-			if p.disturbed = s.mu.authorship.strayed(); p.disturbed {
-				p.result += "\n\n" + strings.TrimSpace(ownCommands)
+			p.disturbed = s.mu.authorship.strayed()
+			if note := s.ownCommandsLocked(); note != "" {
+				p.result += "\n\n" + strings.TrimSpace(note)
 			}
 			s.mu.score.Answers++
 			s.mu.asked = index
@@ -92,11 +93,10 @@ func (s *Session) verdict(ctx context.Context) (string, error) {
 	s.change(func() { s.mu.prediction = Question{} })
 	text := "You predicted: " + predicted + ". "
 	if strayed && q.Answer == "" {
-		return ownCommands + text + "This cluster cannot show whether that is right.", nil
+		return text + "This cluster cannot show whether that is right.", nil
 	}
 	result := "The result is: "
 	if strayed {
-		text = ownCommands + text
 		result = "On an untouched cluster, the result is: "
 	}
 	right, err := s.right(ctx, q)

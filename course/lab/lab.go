@@ -1,5 +1,7 @@
 package lab
 
+import "strings"
+
 // Lab is a parsed lesson.
 type Lab struct {
 	Title string
@@ -7,6 +9,8 @@ type Lab struct {
 	About string
 	// Believed is a common misconception that the lab disproves. Views show it at the end, because it would influence the predictions.
 	Believed string
+	// Truth corrects Believed, and follows it.
+	Truth string
 	// Minutes is the approximate duration.
 	Minutes int
 	// Members is the number of members at the start. Spare is the number of further members that commands of the lab
@@ -29,6 +33,18 @@ type Lab struct {
 
 // Mission reports whether the learner has to repair the cluster.
 func (l *Lab) Mission() bool { return len(l.Steps) > 0 && l.Steps[0].Kind == Rescue }
+
+// conclusion returns the last words of the lab, or "".
+func (l *Lab) conclusion() string {
+	var paragraphs []string
+	if l.Believed != "" {
+		paragraphs = append(paragraphs, "This lab has disproved a common belief: "+l.Believed)
+	}
+	if l.Truth != "" {
+		paragraphs = append(paragraphs, "**In fact,** "+l.Truth)
+	}
+	return strings.Join(paragraphs, "\n\n")
+}
 
 // File is a source file that implements the behavior shown in the lab.
 type File struct {

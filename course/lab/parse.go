@@ -148,6 +148,10 @@ func (p *parser) setting(line string) {
 		p.lab.Believed = value
 		p.open = &p.lab.Believed
 		return
+	case ok && name == "truth":
+		p.lab.Truth = value
+		p.open = &p.lab.Truth
+		return
 	case ok && name == "members":
 		number(&p.lab.Members, 1, 5)
 	case ok && name == "spare":
@@ -173,7 +177,8 @@ func (p *parser) setting(line string) {
 		*p.open += " " + line
 		return
 	default:
-		p.fail(p.line, "unknown setting %q; the settings are about, believed, minutes, members, spare, shell and flags, each followed by a colon; steps begin with ##", line)
+		p.fail(p.line, "unknown setting %q; the settings are about, believed, truth, minutes, members, spare, "+
+			"shell and flags, each followed by a colon; steps begin with ##", line)
 	}
 	p.open = nil
 }

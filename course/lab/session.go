@@ -266,8 +266,12 @@ func (s *Session) complete(ctx context.Context, index int) error {
 		}
 	}
 	s.change(func() {
-		s.mu.steps[index].verdict = verdict
-		s.mu.steps[index].disturbed = strings.HasPrefix(verdict, ownCommands)
+		p := &s.mu.steps[index]
+		p.disturbed = verdict != "" && s.mu.authorship.strayed()
+		if p.disturbed {
+			verdict = s.ownCommandsLocked() + verdict
+		}
+		p.verdict = verdict
 		s.advance(index)
 	})
 	return nil
@@ -404,16 +408,7 @@ func (s *Session) Skip(ctx context.Context) error {
 		return s.solve(ctx, index)
 	}
 	if !done && (step.Kind == Do || step.Kind == See) {
-		for {
-			done, err := s.runCommand(ctx, index)
-			if err != nil && ctx.Err() == nil {
-				// The learner's own changes can make a command or a note fail, and must not end the lab.
-				return s.complete(ctx, index)
-			}
-			if done || err != nil {
-				return err
-			}
-		}
+		return s.runRemaining(ctx, index)
 	}
 	result := ""
 	if !done && step.Kind == Answer {
@@ -431,6 +426,33 @@ func (s *Session) Skip(ctx context.Context) error {
 		s.advance(index)
 	})
 	return nil
+}
+
+// runRemaining runs the remaining commands of a step, and completes it. The learner's own changes can make a command or
+// a note fail. The following ones still run, because the next steps rely on them.
+func (s *Session) runRemaining(ctx context.Context, index int) error {
+	for {
+		done, err := s.runCommand(ctx, index)
+		switch {
+		case done || (err != nil && ctx.Err() != nil):
+			return err
+		case err != nil && !s.passOver(index):
+			return err
+		}
+	}
+}
+
+// passOver omits the next action of a step, and reports whether there was one.
+func (s *Session) passOver(index int) (found bool) {
+	s.change(func() {
+		p := &s.mu.steps[index]
+		found = p.ran < len(s.lab.Steps[index].Actions)
+		if found {
+			p.ran++
+			p.parts = 0
+		}
+	})
+	return found
 }
 
 // Score returns the score so far.

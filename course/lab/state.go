@@ -2,18 +2,18 @@ package lab
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/upkeep-kv/upkeep/course/etcdsource"
 )
 
 // State is everything that a view shows of a session.
 type State struct {
-	Number   int    `json:"number"`          // 0 for a lab that is not in the list
-	Label    string `json:"label,omitempty"` // see Session.Label
-	Title    string `json:"title"`
-	About    string `json:"about,omitempty"`
-	Believed string `json:"believed,omitempty"` // only once the lab is finished
-	Minutes  int    `json:"minutes,omitempty"`
+	Number  int    `json:"number"`          // 0 for a lab that is not in the list
+	Label   string `json:"label,omitempty"` // see Session.Label
+	Title   string `json:"title"`
+	About   string `json:"about,omitempty"`
+	Minutes int    `json:"minutes,omitempty"`
 	// Step is the index of the current step. At the end it equals the number of steps.
 	Step     int         `json:"step"`
 	Steps    []StepState `json:"steps"`
@@ -30,8 +30,12 @@ type State struct {
 	MoreHints int      `json:"more_hints,omitempty"`
 	// Strayed is set if the learner has run a command that the lab has not asked for, other than a read.
 	Strayed bool `json:"strayed,omitempty"`
+	// Warning explains what Strayed means, unless the text of a step already does.
+	Warning string `json:"warning,omitempty"`
 	// Repeat is the argument of Replay with which a new session repeats the last question.
 	Repeat Repeat `json:"repeat"`
+	// Conclusion has paragraphs that correct a misconception. It is included once the lab is finished.
+	Conclusion string `json:"conclusion,omitempty"`
 	// Files are the related source files. They are included once the lab is finished.
 	Files []FileState `json:"files,omitempty"`
 }
@@ -83,6 +87,7 @@ func (s *Session) State() State {
 		Strayed: s.mu.authorship.strayed(), Goals: slices.Clone(s.mu.goals), Skipped: s.mu.score.Skipped,
 		Label: s.Label, Repeat: Repeat{Step: s.mu.asked, Score: s.mu.score},
 	}
+	state.Warning = strings.TrimSpace(s.ownCommandsLocked())
 	if state.Mission {
 		hints := s.lab.Steps[0].Hints
 		state.Hints, state.MoreHints = hints[:s.mu.hints], len(hints)-s.mu.hints
@@ -114,7 +119,7 @@ func (s *Session) State() State {
 		state.Steps = append(state.Steps, shown)
 	}
 	if state.Finished {
-		state.Believed = s.lab.Believed
+		state.Conclusion = s.lab.conclusion()
 		for _, f := range s.lab.Files {
 			shown := FileState{Etcd: f.Etcd, Path: f.Path, Func: f.Func, Does: f.Does, URL: f.URL()}
 			if s.Source != nil {

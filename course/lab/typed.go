@@ -10,11 +10,20 @@ import (
 type witness interface {
 	// LastRevision returns the highest revision of the members, or 0 if none answers.
 	LastRevision(ctx context.Context) int64
-	// Effect reports whether the cluster shows the effect of a command. A change of a key counts only if it was made
-	// after the revision since. In this case, Effect also returns its revision.
-	Effect(ctx context.Context, words []string, since int64) (revision int64, ok bool)
+	// Effect looks for the effect of a command. A change of a key counts only if it was made after the revision since.
+	Effect(ctx context.Context, words []string, since int64) Evidence
 	// IsIntact reports whether all members are connected, and have a leader.
 	IsIntact(ctx context.Context) bool
+}
+
+// Evidence is what a cluster shows of a command.
+type Evidence struct {
+	// Done is set if the command has nothing left to do.
+	Done bool
+	// Revision is that of its change of a key, or 0.
+	Revision int64
+	// Exceeded is set if somebody has done more than the command would, such as a compaction at a later revision.
+	Exceeded bool
 }
 
 // authorship separates the changes that a lab asks for from the other changes of the learner.
@@ -137,11 +146,14 @@ func (s *Session) hasEffect(ctx context.Context, a Action, line string) bool {
 	s.mu.Lock()
 	since := s.mu.authorship.last
 	s.mu.Unlock()
-	revision, ok := w.Effect(ctx, words, since)
-	if ok && revision > 0 {
-		s.claim(revision-1, revision)
+	seen := w.Effect(ctx, words, since)
+	if seen.Revision > 0 {
+		s.claim(seen.Revision-1, seen.Revision)
 	}
-	return ok
+	if seen.Exceeded {
+		s.change(func() { s.mu.authorship.others = true })
+	}
+	return seen.Done
 }
 
 type shownKey struct{}

@@ -74,7 +74,7 @@ type busy struct {
 
 func (b *busy) LastRevision(context.Context) int64 { b.last++; return b.last }
 
-func (*busy) Effect(context.Context, []string, int64) (int64, bool) { return 0, false }
+func (*busy) Effect(context.Context, []string, int64) Evidence { return Evidence{} }
 
 func (*busy) IsIntact(context.Context) bool { return true }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/course/lab"
@@ -42,6 +43,8 @@ func (r *Runner) verify(ctx context.Context, c *shell.Call) error {
 		for number := 1; number <= w.Count; number++ {
 			key := keyOf(w, number)
 			switch got, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: key, Serializable: true}); {
+			case status.Code(err) == codes.Unavailable:
+				return none, fmt.Errorf("%s cannot be read, because %s does not answer", key, member.Name)
 			case err != nil:
 				return none, fmt.Errorf("%s cannot be read: %s", key, status.Convert(err).Message())
 			case len(got.Kvs) == 0:

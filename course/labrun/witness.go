@@ -34,44 +34,44 @@ func (r *Runner) IsIntact(ctx context.Context) bool {
 	})
 }
 
-// Effect reports whether the cluster shows the effect of a put, a delete, a compaction, or a command that starts, ends
-// or cuts off a member. A put or a delete counts only after the revision since, and Effect returns its revision.
-func (r *Runner) Effect(ctx context.Context, words []string, since int64) (revision int64, ok bool) {
+// Effect looks for the effect of a put, a delete, a compaction, or a command that starts, ends or cuts off a member. A
+// put or a delete counts only after the revision since.
+func (r *Runner) Effect(ctx context.Context, words []string, since int64) lab.Evidence {
 	if lab.IsVerb(words[0]) {
-		return 0, r.memberShows(ctx, words)
+		return lab.Evidence{Done: r.memberShows(ctx, words)}
 	}
 	args := slices.DeleteFunc(slices.Clone(words[1:]), func(word string) bool {
 		return strings.HasPrefix(word, "--endpoints=") || word == "--physical"
 	})
 	lengths := map[string]int{"put": 3, "del": 2, "compact": 2} // other flags, such as --lease, change the effect
 	if !slices.Contains(lab.Programs, words[0]) || len(args) == 0 || len(args) != lengths[args[0]] {
-		return 0, false
+		return lab.Evidence{}
 	}
 	newest := r.variables().newest(ctx)
 	member, err := r.variables().member(newest.Number)
 	if err != nil || newest.Revision == 0 {
-		return 0, false
+		return lab.Evidence{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	ok, _ = call(member, func(conn *grpc.ClientConn) (bool, error) { // without a connection, no effect is visible
+	// Without a connection, no effect is visible.
+	seen, _ := call(member, func(conn *grpc.ClientConn) (lab.Evidence, error) {
 		key := keyReader(func(at int64) (*pb.RangeResponse, error) {
 			request := &pb.RangeRequest{Key: []byte(args[1]), Revision: at, Serializable: true}
 			return pb.NewKVClient(conn).Range(ctx, request)
 		})
 		if args[0] == "compact" {
 			at, _ := strconv.ParseInt(args[1], 10, 64) // 0 is never compacted
-			return key.isCompactedAt(at), nil
+			return lab.Evidence{Done: key.isCompacted(at - 1), Exceeded: key.isCompacted(at)}, nil
 		}
 		for at := max(since, 1) + 1; at <= min(newest.Revision, since+mostSearched); at++ {
 			if args[0] == "put" && key.wasPutAt(at, args[2]) || args[0] == "del" && key.wasDeletedAt(at) {
-				revision = at
-				return true, nil
+				return lab.Evidence{Done: true, Revision: at}, nil
 			}
 		}
-		return false, nil
+		return lab.Evidence{}, nil
 	})
-	return revision, ok
+	return seen
 }
 
 // keyReader reads one key at a revision.
@@ -88,10 +88,10 @@ func (read keyReader) wasDeletedAt(revision int64) bool {
 	return errBefore == nil && errAfter == nil && before.Count > after.Count
 }
 
-func (read keyReader) isCompactedAt(revision int64) bool {
-	_, errBefore := read(revision - 1)
+// isCompacted reports whether a compaction has made a revision unreadable.
+func (read keyReader) isCompacted(revision int64) bool {
 	_, err := read(revision)
-	return err == nil && rpctypes.Error(errBefore) == rpctypes.ErrCompacted
+	return rpctypes.Error(err) == rpctypes.ErrCompacted
 }
 
 // memberShows reports whether a member is in the state to which a command of package verbs leads.

@@ -54,12 +54,11 @@ func IsIncomplete(text string) bool {
 	return backslashes%2 == 1
 }
 
-// withoutPrompts is for text from a guide, in which commands begin with "$ ". It drops all other lines, because they
-// are prose or output. A text without such commands stays as it is.
-func withoutPrompts(text string) string {
-	var commands []string
+// Prompted returns the commands of a text from a guide, which begin with "$ ". It drops all other lines, because they
+// are prose or output.
+func Prompted(text string) (commands []string) {
 	before := "" // the lines before the first command
-	for line := range strings.SplitSeq(text, "\n") {
+	for line := range strings.SplitSeq(strings.ReplaceAll(text, "\r\n", "\n"), "\n") {
 		command, hasPrompt := strings.CutPrefix(strings.TrimLeft(line, " \t"), "$ ")
 		switch last := len(commands) - 1; {
 		case last >= 0 && IsIncomplete(commands[last]):
@@ -70,10 +69,15 @@ func withoutPrompts(text string) string {
 			before += "\n" + line
 		}
 	}
-	if commands == nil {
-		return text
+	return commands
+}
+
+// withoutPrompts returns the commands of a text from a guide. Any other text stays as it is.
+func withoutPrompts(text string) string {
+	if commands := Prompted(text); commands != nil {
+		return strings.Join(commands, "\n")
 	}
-	return strings.Join(commands, "\n")
+	return text
 }
 
 // endsInHereDocument is stricter than IsIncomplete, which also holds for prose with an apostrophe.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/course/labs"
 )
 
 // Chapter is a part of the course.
@@ -59,7 +61,7 @@ func (c Chapter) Labs() []string {
 }
 
 // Label returns the place of a lab in the course, such as "2.1" for the first lab of chapter 2, or "" if it has none.
-// Texts use this label. The number of a lab is that of its file, and never changes, because links contain it.
+// Users name a lab by its label. Its number is that of its file, and never changes, because saved links contain it.
 func Label(number int) string {
 	for i, c := range Course() {
 		if at := slices.Index(c.Labs(), fmt.Sprint("lab/", number)); at >= 0 {
@@ -67,6 +69,14 @@ func Label(number int) string {
 		}
 	}
 	return ""
+}
+
+// Labels returns the label of each lab, in the order of their numbers.
+func Labels() (labels []string) {
+	for i := range labs.Names() {
+		labels = append(labels, Label(i+1))
+	}
+	return labels
 }
 
 // Next returns the lab or the mission that follows a lesson on the path, or "" if there is none.

@@ -8,14 +8,11 @@
 package commandline
 
 import (
-	"strconv"
-
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
-	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -49,13 +46,12 @@ Without flags, it runs a cluster of one with its data in default.etcd. Flags, en
 	localFlags, _ := local.Flags()
 	cluster.Flags().AddGoFlagSet(localFlags)
 	lessons := command("learn [flags] [lab]", "Lessons on how the store works inside",
-		"Plays a lab, given by its number or file, on a small temporary cluster. Without an argument, lists the labs. With the word rescue, lists or starts missions, in which you repair a sick cluster.")
+		"Plays a lab, given by its number, such as 2.1, or its file, on a small temporary cluster. "+
+			"Without an argument, lists the labs. With the word rescue, lists or starts missions, in which you "+
+			"repair a sick cluster.")
 	learnFlags, _ := learn.Flags()
 	lessons.Flags().AddGoFlagSet(learnFlags)
-	for i := range labs.Names() {
-		lessons.ValidArgs = append(lessons.ValidArgs, strconv.Itoa(i+1))
-	}
-	lessons.ValidArgs = append(append(lessons.ValidArgs, "rescue"), labs.Missions()...)
+	lessons.ValidArgs = learn.Words()
 	root.AddCommand(cluster, lessons, settings, completion())
 	return root
 }

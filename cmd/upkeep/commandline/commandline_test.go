@@ -28,7 +28,7 @@ func TestComplete(t *testing.T) {
 		"--data":              {"--data-dir\tPath to the data directory."},
 		"--name m1 --quota-b": {"--quota-backend-bytes\t"},
 		"local --mem":         {"--members\tNumber of members."},
-		"learn ":              {"1\n", "2\n"},
+		"learn ":              {"1.1\n", "2.1\n"},
 		"config --initial-cl": {"--initial-cluster\t", "--initial-cluster-state\t"},
 		"completion b":        {"bash\n"},
 	} {

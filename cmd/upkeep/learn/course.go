@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
+	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
@@ -40,15 +41,9 @@ func firstLabOf(name string) string {
 	return name
 }
 
-// explainNumber says which lab a plain number starts, and how to get the chapter with this number.
-func explainNumber(number int) string {
-	text := fmt.Sprintf("The number %d names the file of lab %s, and not a chapter.", number, lessons.Label(number))
-	if course := lessons.Course(); number <= len(course) {
-		title := course[number-1].Title
-		return text + fmt.Sprintf(" Chapter %d, %q, begins with:\n\n`%[3]s learn %[1]d.1`",
-			number, title, helptext.Upkeep())
-	}
-	return text + " `" + helptext.Upkeep() + " learn` lists the chapters."
+// Words returns the arguments that name a lesson, for completion.
+func Words() []string {
+	return slices.Concat(slices.Sorted(slices.Values(lessons.Labels())), []string{"rescue"}, labs.Missions())
 }
 
 // listMissions prints the rescue missions.

@@ -70,8 +70,8 @@ func TestList(t *testing.T) {
 	if len(labels) != len(labs.Names()) || !slices.IsSorted(labels) {
 		t.Errorf("the labs are %v", labels)
 	}
-	for _, name := range []string{"2.1", "3"} {
-		l, _, err := open(name)
+	for _, name := range []string{"2.1", "2"} {
+		l, _, err := open(firstLabOf(name))
 		if err != nil || l.Title != "What compaction keeps" || !strings.Contains(chapters, l.Title) {
 			t.Errorf("lab %s is %v: %v", name, l, err)
 		}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -38,7 +37,7 @@ func TestLabsHold(t *testing.T) {
 	run, wait := severalAtOnce()
 	var failed [100]atomic.Bool // by the number of the lab
 	play := func(number int, s settings) {
-		if l, _, err := open(strconv.Itoa(number)); err == nil && l.Virtual && s.program != "" {
+		if l, _, err := open(lessons.Label(number)); err == nil && l.Virtual && s.program != "" {
 			return
 		}
 		s.basePort = basePort(t)
@@ -119,7 +118,7 @@ func basePort(t *testing.T) int {
 
 // playWell plays a lab, giving every wrong answer before the right one.
 func playWell(ctx context.Context, number int, s settings, out *bytes.Buffer) (err error) {
-	l, _, err := open(strconv.Itoa(number))
+	l, _, err := open(lessons.Label(number))
 	if err != nil {
 		return err
 	}
@@ -193,9 +192,12 @@ func TestDocumentedLab(t *testing.T) {
 func TestSourceFiles(t *testing.T) {
 	all := map[string]*lab.Lab{}
 	for i, name := range labs.Names() {
-		l, _, err := open(strconv.Itoa(i + 1))
+		l, _, err := open(lessons.Label(i + 1))
 		if err != nil {
 			t.Fatal(err)
+		}
+		if l.Believed == "" || l.Truth == "" {
+			t.Errorf("%s does not end with a belief and its correction", name)
 		}
 		all[name] = l
 	}

@@ -24,7 +24,7 @@ const interrupted = 130
 
 // learn runs the lab and returns the exit code.
 func (o *options) learn() (code int, err error) {
-	if o.byPerson() {
+	if !o.rescue {
 		o.lab = firstLabOf(o.lab)
 	}
 	l, number, err := o.open()
@@ -41,7 +41,7 @@ func (o *options) learn() (code int, err error) {
 	t := &terminal{out: os.Stdout, style: styleOf(os.Stdout), piped: !term.IsTerminal(int(os.Stdin.Fd()))}
 	ctx, quit := untilSignal(t)
 	defer quit()
-	t.introduce(l, number, o.lab)
+	t.introduce(l, number)
 	t.page.again = make(chan struct{}, 1)
 	defer func() {
 		if t.cluster != nil {
@@ -98,12 +98,6 @@ func (o *options) learn() (code int, err error) {
 	}
 	t.suggestNext("lab/" + strconv.Itoa(number))
 	return code, nil
-}
-
-// byPerson reports whether a person will do a lab in a terminal.
-func (o *options) byPerson() bool {
-	return !o.yes && !o.check && !o.rescue &&
-		term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
 }
 
 // start starts the cluster and the session of t, takes the session to a step, and prints how to reach both from another

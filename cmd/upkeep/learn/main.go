@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/grpclog"
@@ -72,20 +72,15 @@ func (o *options) open() (l *lab.Lab, number int, err error) {
 	return l, 0, err
 }
 
-var labelOfLab = regexp.MustCompile(`^\d+\.\d+$`)
+var placeInCourse = regexp.MustCompile(`^\d+(\.\d+)?$`)
 
-// open parses the lab with the given label, number or file name.
+// open parses the lab with the given label or file name. number is 0 for a file.
 func open(name string) (l *lab.Lab, number int, err error) {
 	var text string
-	for i := range labs.Names() {
-		if lessons.Label(i+1) == name {
-			name = strconv.Itoa(i + 1)
-		}
-	}
-	if number, err = strconv.Atoi(name); err == nil {
+	if number = slices.Index(lessons.Labels(), name) + 1; number > 0 {
 		name, text, err = labs.Text(number)
-	} else if _, missing := os.Stat(name); missing != nil && labelOfLab.MatchString(name) {
-		err = fmt.Errorf("there is no lab %s; `upkeep learn` lists the labs", name)
+	} else if _, missing := os.Stat(name); missing != nil && placeInCourse.MatchString(name) {
+		err = fmt.Errorf("there is no lab or chapter %s; `upkeep learn` lists them", name)
 	} else {
 		var content []byte
 		if content, err = textfile.Read(name, textfile.Settings); errors.Is(err, os.ErrNotExist) {

@@ -74,7 +74,6 @@ var attempts = map[string][]attempt{
 		{"-xx", restore + "; etcdctl snapshot save today.db"},
 		{"x!x", "etcdctl snapshot save nightly.db; cp nightly.db today.db"},
 		{"xx-", "etcdctl snapshot save today.db; " + restoreInPlace},
-		{"xxx", "etcdctl snapshot save today.db; write 19 orders/# 100B; etcdctl put orders/20 honey"},
 		{"xxx", "etcdctl snapshot save today.db; " + restore},
 	},
 	"returning": {
@@ -112,6 +111,7 @@ var forgeries = map[string][]attempt{
 		{"xx-", "etcdctl snapshot save today.db; " + restoreInPlace + "etcdctl put cleanup done"},
 		{"xx-", "etcdctl snapshot save today.db; " + restoreInPlace + "etcdctl put other 1; etcdctl put cleanup done"},
 		{"x-x", "etcdctl snapshot save today.db; write 20 orders/# 100B"},
+		{"x-x", "etcdctl snapshot save today.db; write 19 orders/# 100B; etcdctl put orders/20 honey"},
 	},
 	"returning": {{"xx-", "etcdctl del '' --prefix; " + shrink + "; write 12 orders/#; write 4 photos/#"}},
 	"stuck":     {{"x-", "write 20 packing/done/orders/#; etcdctl put packing/next $rev"}},

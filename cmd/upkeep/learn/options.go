@@ -18,7 +18,7 @@ const usageFormat = `Usage:
   upkeep learn                list the chapters and their labs
   upkeep learn --browser      take the whole course in a browser
   upkeep learn [flags] 2.1    do lab 2.1 on a small temporary cluster
-  upkeep learn [flags] 2      in a terminal, begin chapter 2
+  upkeep learn [flags] 2      do the first lab of chapter 2
   upkeep learn [flags] FILE   do a lab that you wrote (see docs/course.md)
   upkeep learn rescue         list the rescue missions
   upkeep learn rescue full    repair a cluster that is full
@@ -35,7 +35,7 @@ type options struct {
 	scenes, browser       bool
 	etcd, report, save    string
 	basePort              int
-	lab                   string // number or file name of a lab, or the name of a mission; "" lists the labs
+	lab                   string // label or file name of a lab, or the name of a mission; "" lists the labs
 	rescue                bool   // lab names a mission; if lab is "", the missions are listed
 }
 

@@ -48,10 +48,10 @@ func (t *terminal) play(ctx context.Context, beforeAnswer func(step lab.StepStat
 	}
 }
 
-// conclude prints the misconception that the lab has disproved, and the source files that implement the behavior shown.
+// conclude prints the conclusion of the lab, and the source files that implement the behavior shown.
 func (t *terminal) conclude(state lab.State) {
-	if state.Believed != "" {
-		t.say("\n%s", t.style.prose("This lab has disproved a common belief: "+state.Believed, ""))
+	if state.Conclusion != "" {
+		t.say("\n%s", t.style.prose(state.Conclusion, ""))
 	}
 	for _, etcd := range []bool{false, true} {
 		where := "In the source of Upkeep:"

@@ -287,12 +287,14 @@ func TestRefusals(t *testing.T) {
 		code      int
 		want      string
 	}{
-		{"99", "", 1, "upkeep learn: there is no lab 99; the labs are 1 to"},
+		{"99", "", 1, "upkeep learn: there is no lab or chapter 99"},
+		{"--yes 13", "", 1, "upkeep learn: there is no lab or chapter 13"},
+		{"--check 3", "", 0, "3.1: "},
 		{"rescue", "", 0, "upkeep learn rescue full"},
 		{"rescue empty", "", 1, `there is no mission "empty"; the missions are damaged, full,`},
 		{"--check oversized", "", 0, "no mistakes found"},
 		{"oversize", "", 1, "lists the labs and the missions"},
-		{"--processes 18", "", 1, "this lab needs virtual time"},
+		{"--processes 7.2", "", 1, "this lab needs virtual time"},
 		{"nosuch.md", "", 1, "open nosuch.md: no such file"},
 		{"1 2", "", 2, "only one lab can run at a time"},
 		{"--nosuch 1", "", 2, "flag provided but not defined: --nosuch"},
@@ -304,7 +306,7 @@ func TestRefusals(t *testing.T) {
 		{"--scenes --save=", "", 2, "--save needs the name of a directory"},
 		{"--help", "", 0, "upkeep learn [flags] 2.1"},
 		{"--check 2.1", "", 0, "no mistakes found"},
-		{"2.9", "", 1, "there is no lab 2.9"},
+		{"2.9", "", 1, "there is no lab or chapter 2.9"},
 		{"--browser 3", "", 2, "cannot be combined with a lab"},
 		{"--browser --scenes", "", 2, "leave out --scenes"},
 		{"--yes 1 --base-port=" + port, "", 1, "port " + port + " is in use by process"},

@@ -11,7 +11,7 @@ import (
 
 // record is a line of the report: one finished lab or mission.
 type record struct {
-	Lab     string `json:"lab,omitempty"` // number or file name
+	Lab     string `json:"lab,omitempty"` // label or file name
 	Mission string `json:"mission,omitempty"`
 	Title   string `json:"title"`
 	// Finished is the time at which the lab ended, and Seconds is how long it took.

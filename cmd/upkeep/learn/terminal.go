@@ -7,7 +7,6 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -42,7 +41,7 @@ type terminal struct {
 func (t *terminal) say(format string, args ...any) { fmt.Fprintf(t.out, format+"\n", args...) }
 
 // introduce prints the title and topic of the lab, before its cluster starts. named is the lab on the command line.
-func (t *terminal) introduce(l *lab.Lab, number int, named string) {
+func (t *terminal) introduce(l *lab.Lab, number int) {
 	title := l.Title
 	switch {
 	case l.Mission():
@@ -53,9 +52,6 @@ func (t *terminal) introduce(l *lab.Lab, number int, named string) {
 	t.say("%s", t.style.bold(title))
 	if l.About != "" {
 		t.say("%s", t.style.prose(l.About, ""))
-	}
-	if named == strconv.Itoa(number) {
-		t.say("\n%s", t.style.prose(explainNumber(number), ""))
 	}
 	t.say("\nStarting a cluster of %d ...", l.Members)
 }

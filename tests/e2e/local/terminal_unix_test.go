@@ -127,9 +127,9 @@ func TestPrompt(t *testing.T) {
 	}
 }
 
-func TestNumberMeansAChapterOnlyForAPerson(t *testing.T) {
+func TestNumberMeansAChapter(t *testing.T) {
 	term := newDeveloper(t).openTerminal()
-	term.types("upkeep learn 3 --base-port $port </dev/null\n", "Lab 2.1", "ready> ")
+	term.types("upkeep learn 3 --base-port $port </dev/null\n", "Lab 3.1", "ready> ")
 	term.types("upkeep learn 3 --base-port $port\n", "Lab 3.1", "[Enter]")
 	term.types("quit\r", "ready> ")
 }

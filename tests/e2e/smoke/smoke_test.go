@@ -114,7 +114,7 @@ func play(p *programs) {
 // playLab runs a lab that passes the path of a data directory to upkeepctl.
 func (p *programs) playLab() {
 	base := ports.FreeWith(p.t, 1, 2, 10, 11, 12, 20, 21, 22)
-	lab, _ := p.start(p.upkeep, "learn", "--yes", fmt.Sprint("--base-port=", base), "13")
+	lab, _ := p.start(p.upkeep, "learn", "--yes", fmt.Sprint("--base-port=", base), "5.1")
 	lab.Await("In the source of Upkeep")
 	const wineCannotRemove = "unlinkat C:" // see the documentation of the package
 	if lab.WaitExit() != 0 && !strings.Contains(lab.Output(), wineCannotRemove) {

@@ -68,7 +68,7 @@ export class Bench {
     });
     const goBack = (/** @type {number} */ to) =>
       host.begin({ ...this.#current, steps: this.#cluster.steps.slice(0, to) });
-    this.#terminal = new Terminal(this.#cluster, goBack);
+    this.#terminal = new Terminal(this.#cluster, goBack, (line) => line === "again" && Boolean(this.#guide?.repeat()));
   }
 
   get #current() { return { ...this.#link, view: this.#picture?.view ?? "", steps: this.#cluster.steps }; }

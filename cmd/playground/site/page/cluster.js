@@ -64,7 +64,7 @@ export class Cluster {
     return new Promise((resolve) => { this.#pending.push(resolve); });
   }
 
-  /** @type {(start: { module: WebAssembly.Module, seed: number, lesson: string, snapshot?: Uint8Array }) => Promise<void>} */
+  /** @type {(start: import("./session.js").Start) => Promise<void>} */
   start(start) {
     // The response has a body only if the start has failed.
     this.#receivers.set(startID, [({ chunk }) => chunk && this.#fail(new TextDecoder().decode(chunk))]);

@@ -34,6 +34,9 @@ export class Course {
   /** @type {(name: string) => string} returns "Lab 2.1" for "lab/3", and "Scene" for a scene */
   labelOf(name) { return this.labels[name] ? `Lab ${this.labels[name]}` : kindOf(name); }
 
+  /** @type {(lesson: string) => string} returns "lab/3" for "lab/2.1", and any other lesson unchanged */
+  nameOf(lesson) { return Object.keys(this.labels).find((name) => lesson === `lab/${this.labels[name]}`) ?? lesson; }
+
   /** @param {string} name */
   isDone(name) { return this.#done.has(name); }
 

@@ -5,8 +5,8 @@ import { byID, commandText, element, marked, paragraphs } from "./dom.js";
  * The first two types are those of course/lab/state.go.
  * @typedef {{ kind: string, text: string, commands?: string[], ran?: number, at_once?: boolean, choices?: string[],
  *   view?: string, done: boolean, result?: string, verdict?: string, disturbed?: boolean, wants?: string }} StepState
- * @typedef {{ label?: string, title: string, believed?: string, minutes?: number, step: number, steps: StepState[],
- *   finished: boolean, mission?: boolean, hints?: string[], more_hints?: number, strayed?: boolean,
+ * @typedef {{ label?: string, title: string, conclusion?: string, minutes?: number, step: number, steps: StepState[],
+ *   finished: boolean, mission?: boolean, hints?: string[], more_hints?: number, warning?: string,
  *   skipped?: number, goals?: { text: string, reached?: boolean, lost?: boolean, why?: string }[],
  *   repeat: { step: number }, files?: { etcd?: boolean, func: string, does: string }[] }} State
  * @typedef {object} Host
@@ -41,6 +41,8 @@ export class Guide {
   #isSending = false;
   #started = ""; // the command that a button has started, until it ends
   #isClosed = false;
+  // The field outlasts each drawing, because a command in the terminal must not erase a typed answer.
+  #answer = element("input", { ariaLabel: "Answer", required: true, autocomplete: "off", maxLength: 100 });
   #host;
 
   /** @param {Host} host */
@@ -50,6 +52,13 @@ export class Guide {
 
   /** whether the lesson can end without a step of the student */
   get isWatching() { return Boolean(this.#state?.mission && !this.#state.finished); }
+
+  /** repeat repeats the last question on a clean cluster, and reports whether this lesson has questions. */
+  repeat() {
+    if (!this.#state || this.#state.mission) return false;
+    this.#host.repeat(this.#state.repeat);
+    return true;
+  }
 
   /** refresh gets the state of the lab, and shows it if it has changed. */
   async refresh() {
@@ -83,6 +92,7 @@ export class Guide {
   /** @type {(action: string, body?: object) => Promise<void>} */
   async #send(action, body = {}) {
     this.#isSending = true;
+    this.#answer.value = "";
     this.#draw();
     const response = await this.#host.fetch(`lab/${action}`, { method: "POST", body: JSON.stringify(body) });
     this.#failure = response.ok ? "" : await response.text();
@@ -101,7 +111,7 @@ export class Guide {
   #draw() {
     const state = this.#state;
     if (!state || this.#isClosed) return;
-    const { step, steps, mission, label, finished } = state;
+    const { step, steps, mission, label, finished } = state, isTyping = document.activeElement === this.#answer;
     const place = finished ? state.skipped ? "skipped" : "done"
       : mission ? `about ${state.minutes} minutes` : `step ${step + 1} of ${steps.length}`;
     const text = element("div", { className: "prose" },
@@ -112,6 +122,7 @@ export class Guide {
       element("p", { className: "kicker" }, `${mission ? "Mission" : `Lab ${label ?? ""}`} · ${place}`),
       element("h1", {}, state.title), element("progress", { max: steps.length, value: step, ariaLabel: place })), text);
     if (finished) pane.append(this.#host.onward());
+    if (isTyping) this.#answer.focus({ preventScroll: true });
     // Show the end. At a new step, the response to the last one must stay visible, too.
     const isNew = finished || !mission && !steps[step].result && !this.#failure;
     const last = text.children[step - 1]?.querySelector(".note") ?? text.children[step];
@@ -130,7 +141,7 @@ export class Guide {
       commands.length ? "" : note(!done ? "wrong" : kind === "predict" ? "" : "right", result),
       note(verdict?.endsWith("That is right.") ? "right" : "wrong", verdict),
       step.disturbed && state.steps.indexOf(step) >= state.repeat.step ? element("p", { className: "actions" },
-        element("button", { className: "repeat", onclick: () => this.#host.repeat(state.repeat) },
+        element("button", { className: "repeat", onclick: () => this.repeat() },
           "Repeat the question on a clean cluster")) : "",
       ...(isOpen ? this.#controls(state, step) : []));
   }
@@ -148,7 +159,7 @@ export class Guide {
   }
 
   /** @type {(state: State, step: StepState) => (HTMLElement | "")[]} */
-  #controls({ more_hints: hints, strayed }, { kind, done, commands, choices, wants, at_once: isTimed }) {
+  #controls({ more_hints: hints, warning: strayed }, { kind, done, commands, choices, wants, at_once: isTimed }) {
     /** @type {(...children: (Node | string)[]) => HTMLElement} */
     const row = (...children) => element("p", { className: "actions" }, ...children);
     if (done || kind === "read") return [row(this.#button("main", "Continue", "answer", { answer: "" }))];
@@ -158,8 +169,7 @@ export class Guide {
           : this.#button("", "Repair it for me", "skip"))];
     }
     const skip = this.#button("quiet", "Skip", "skip");
-    const warning = note("hint", strayed && kind !== "predict" ? "You have run commands of your own, so your numbers "
-      + "may differ from those in the text. “Start again” gives you a new cluster." : "");
+    const warning = note("hint", kind !== "predict" && strayed ? `${strayed} “Start again” resets it.` : "");
     if (commands) {
       const advice = `Type it in the terminal, or press Run.${isTimed ? " The clock waits for you." : ""}`;
       return [warning, row(element("small", {}, advice), skip)];
@@ -168,7 +178,7 @@ export class Guide {
       const buttons = choices.map((answer) => this.#button("", answer, "answer", { answer }));
       return [warning, element("div", { className: "choices" }, ...buttons), kind === "answer" ? row(skip) : ""];
     }
-    const input = element("input", { ariaLabel: "Answer", required: true, autocomplete: "off", maxLength: 100 });
+    const input = this.#answer;
     const form = element("form", { className: "actions", onsubmit: (event) => {
       event.preventDefault();
       this.#send("answer", { answer: input.value });
@@ -177,13 +187,13 @@ export class Guide {
   }
 
   /** @param {State} state */
-  #end({ believed, skipped, files = [] }) {
+  #end({ conclusion, skipped, files = [] }) {
     // Each function of etcd follows its counterpart, to which its description may refer.
     const pairs = files.map((f, i) => ({ ...f, i, pair: files.filter((other) => other.etcd === f.etcd).indexOf(f) }))
       .sort((a, b) => a.pair - b.pair);
     return element("section", { className: "end" },
       note("hint", skipped ? "You have skipped a part, so this lesson is not marked as done." : ""),
-      note("right", believed && `This lab has disproved a common belief: ${believed}`),
+      note("right", conclusion),
       files.length ? element("h2", { className: "kicker" }, "In the source") : "",
       ...pairs.map(({ etcd, func, does, i }) => element("p", {},
         element("button", { className: "symbol", onclick: () => this.#host.run(`code ${i + 1}`) }, `code ${i + 1}`),

@@ -13,7 +13,7 @@
  *   like says whether the members of a sandbox behave like "etcd" or like "upkeep"
  */
 
-const mostSteps = 1000, mostCharacters = 100_000, mostStepCharacters = 4000, mostSeconds = 3600;
+const mostSteps = 1000, mostCharacters = 100_000, mostSeconds = 3600;
 
 const callPath = /^(members\/\d{1,3}\/v3\/[a-z/-]+|cluster\/(command|hold)|streams\/[\w-]+|lab\/[a-z]+)$/;
 
@@ -25,7 +25,6 @@ function number(text, most) {
 
 /** @type {(kind: string, text: string, position: number) => Step} */
 function parseStep(kind, text, position) {
-  if (text.length > mostStepCharacters) throw new Error(`a step has more than ${mostStepCharacters} characters`);
   if (kind === "sh") return { run: text };
   if (kind === "input") return { input: text.replace(/^\d+ ?/, ""), to: number(text.split(" ")[0], position - 1) };
   if (kind === "wait") return { wait: number(text, mostSeconds) };

@@ -6,10 +6,9 @@ import { loadJSON, loadProgram } from "./files.js";
 import { format, obstacleTo, parse } from "./link.js";
 import { onward, showMap, showTrail } from "./map.js";
 import { guidedReading } from "./reading.js";
+import { readSnapshot } from "./upload.js";
 
 /** @typedef {import("./link.js").Link} Link */
-
-const mostSnapshotBytes = 32 << 20;
 
 const notice = byID("notice", HTMLElement), reader = byID("reader", HTMLElement);
 const file = byID("file", HTMLInputElement), share = byID("share", HTMLButtonElement);
@@ -21,6 +20,7 @@ const course = new Course(await loadJSON("course.json").catch((error) => {
 
 /** @type {Bench | undefined} */ let bench;
 let lesson = "";
+/** @type {File | undefined} is being checked; another file or another screen takes its place */ let upload;
 
 /** @param {string} text */
 function notify(text) {
@@ -32,6 +32,7 @@ function notify(text) {
 function enter(screen, name) {
   bench?.close();
   bench = undefined;
+  upload = undefined;
   lesson = name;
   notify("");
   reader.replaceChildren();
@@ -95,7 +96,7 @@ function openAddress(address) {
   }
   try {
     const link = parse(hash);
-    if (link.lesson !== "snapshot") return open(link);
+    if (link.lesson !== "snapshot") return open({ ...link, lesson: course.nameOf(link.lesson) });
     enter("bench", "");
     return showPhase("This cluster had the data of a snapshot, which the page does not keep. "
       + "Drop the file here again, or press “Open a snapshot”.");
@@ -109,8 +110,14 @@ function openAddress(address) {
 /** @param {File | undefined} snapshot */
 async function openSnapshot(snapshot) {
   if (!snapshot) return;
-  if (snapshot.size > mostSnapshotBytes) notify(`${snapshot.name} is too large. The playground takes snapshots of at most ${mostSnapshotBytes >> 20} MiB.`);
-  else begin({ ...parse(""), lesson: "snapshot" }, new Uint8Array(await snapshot.arrayBuffer()));
+  upload = snapshot;
+  notify(`Checking ${snapshot.name}…`);
+  try {
+    const content = await readSnapshot(snapshot, progress);
+    if (upload === snapshot) begin({ ...parse(""), lesson: "snapshot" }, content);
+  } catch (error) {
+    if (upload === snapshot) notify(/** @type {Error} */ (error).message);
+  }
 }
 
 /** @param {Window} target */

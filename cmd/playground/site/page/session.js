@@ -4,6 +4,10 @@ import { Machine } from "./machine.js";
 /** @typedef {import("./link.js").Step} Step */
 /** @typedef {import("./machine.js").Call} Call */
 /** @typedef {import("./machine.js").Part} Part */
+/**
+ * @typedef {{ module: WebAssembly.Module, seed: number, lesson: string, snapshot?: Uint8Array, onlyChecks?: boolean }}
+ *   Start with onlyChecks, the program checks the snapshot, and starts no cluster
+ */
 
 const home = "/home";
 const pageBytes = 4096, hashBytes = 32; // a snapshot consists of whole pages, and of their hash
@@ -34,13 +38,13 @@ export class Session {
     this.#machine = new Machine(module, (part) => part.id === freezeID || respond(part));
   }
 
-  /** @type {(seed: number, lesson: string, snapshot?: Uint8Array) => Promise<void>} */
-  async start(seed, lesson, snapshot) {
+  /** @param {Start} start */
+  async start({ seed, lesson, snapshot, onlyChecks }) {
     const machine = this.#machine;
     for (const dir of [home, "/tmp", "/opt", "/srv", "/var", "/var/lib"]) machine.disk.mkdir(dir, 0o700);
     if (snapshot) machine.disk.writeFile(`${home}/snapshot.db`, snapshot);
     await machine.boot(seed);
-    machine.request(startID, { method: "POST", path: "start", body: lesson });
+    machine.request(startID, { method: "POST", path: onlyChecks ? "check" : "start", body: lesson });
     machine.pass(longPatience, startID);
     if (machine.open.size) throw new Error("the cluster has not started");
     this.newFiles();

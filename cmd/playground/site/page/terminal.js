@@ -51,16 +51,20 @@ export class Terminal {
   /** @type {number[]} the positions of the commands that are running */ #running = [];
   /** @type {HTMLAnchorElement[]} */ #downloads = [];
   #entered = ""; // the last line that the user has entered in this tab, until it has started a download
+  #taken = Promise.resolve(); // resolved when the last line has become a step
   #cluster;
   #goBack;
+  #intercept;
 
   /**
    * @param {import("./cluster.js").Cluster} cluster
    * @param {(position: number) => void} goBack returns to the moment before a step
+   * @param {(line: string) => boolean} intercept reports whether the page itself has executed a line
    */
-  constructor(cluster, goBack) {
+  constructor(cluster, goBack, intercept) {
     this.#cluster = cluster;
     this.#goBack = goBack;
+    this.#intercept = intercept;
     steps.replaceChildren();
     byID("prompt", HTMLFormElement).onsubmit = (event) => {
       event.preventDefault();
@@ -86,7 +90,25 @@ export class Terminal {
     this.#recalled = 0;
     this.#entered = line;
     words.hidden = true;
-    if (line.trim()) this.#cluster.take({ run: wellFormed(line.trim()) });
+    const text = wellFormed(line.trim());
+    if (!text || this.#intercept(text)) return;
+    this.#taken = this.#taken.then(async () => { this.#cluster.take({ run: await this.#withoutProse(text) }); });
+  }
+
+  /** @param {string} text If it comes from a guide, only its commands become a step, and take room in the link. */
+  async #withoutProse(text) {
+    const mayHaveProse = text.includes("\n") && /^\s*\$ /m.test(text);
+    return (mayHaveProse && (await this.#ask("commands", text)).trimEnd()) || text;
+  }
+
+  /** @type {(path: string, body: string) => Promise<string>} sends a request that changes nothing */
+  async #ask(path, body) {
+    const decoder = new TextDecoder();
+    let text = "";
+    await this.#cluster.view({ method: "POST", path, body }, ({ chunk }) => {
+      text += decoder.decode(chunk, { stream: true });
+    });
+    return text;
   }
 
   /** @param {KeyboardEvent} event */
@@ -114,9 +136,7 @@ export class Terminal {
 
   /** @param {string} line */
   async #complete(line) {
-    let text = "";
-    await this.#cluster.view({ method: "POST", path: "complete", body: line }, ({ chunk }) => { text += new TextDecoder().decode(chunk); });
-    const found = text.split("\n").filter(Boolean);
+    const found = (await this.#ask("complete", line)).split("\n").filter(Boolean);
     if (input.value !== line) return;
     words.hidden = found.length < 2;
     words.textContent = found.join(" ");

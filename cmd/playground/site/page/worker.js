@@ -2,7 +2,7 @@
 import { Session } from "./session.js";
 
 /**
- * @typedef {{ start: { module: WebAssembly.Module, seed: number, lesson: string, snapshot?: Uint8Array } }
+ * @typedef {{ start: import("./session.js").Start }
  *   | { id: number, step: import("./link.js").Step } | { id: number, view: import("./machine.js").Call }} Order
  * @typedef {{ part: import("./machine.js").Part } | { file: { name: string, content: Uint8Array } }
  *   | { written: true } | { done: true } | { failure: string }} Report
@@ -18,7 +18,7 @@ let previous = Promise.resolve(), failed = false;
 async function execute(order) {
   if ("start" in order) {
     session = new Session(order.start.module, (part) => report({ part }));
-    await session.start(order.start.seed, order.start.lesson, order.start.snapshot);
+    await session.start(order.start);
   } else if ("step" in order) {
     if (session.take(order.id, order.step)) report({ written: true });
     for (const file of session.newFiles()) report({ file });

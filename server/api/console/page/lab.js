@@ -69,7 +69,8 @@ export function Lab() {
     ${!state.finished && state.hints?.map((hint) => html`<div class="outcome"><${Text} text=${hint} /></div>`)}
     ${failure && html`<div class="failure" role="alert"><${Text} text=${failure} /></div>`}
     ${state.finished && html`<div class="end"><h2>${state.skipped ? "Not done: you have skipped a part" : "Done"}</h2>
-      ${state.believed && html`<p>This lab has disproved a common belief: ${state.believed}</p>`}${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
+      ${state.conclusion && html`<${Text} text=${state.conclusion} />`}
+      ${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
       <dl>${state.files.map((f) => html`<dt><code>${f.func ? f.func + " in " : ""}${f.etcd ? "etcd: " : ""}<a href=${f.url} target="_blank" rel="noreferrer">${f.path}</a></code></dt>
         <dd>${f.does}${f.source && html`<details><summary>Show the function</summary><code class="output">${f.source}</code></details>`}</dd>`)}</dl>`}</div>`}
     ${(state.mission || state.finished) && html`<${Prompt} />`}

@@ -3,10 +3,10 @@ package console
 import (
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/cmd/playground/lessons"
 	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/tests/support/browser"
 	"github.com/upkeep-kv/upkeep/tests/support/longrun"
@@ -15,7 +15,7 @@ import (
 // TestLab works through a lab of `upkeep learn`. The page shows each step of the lab next to the view that the step
 // describes.
 func TestLab(t *testing.T) {
-	origin, path := start(t, "learn", "3")
+	origin, path := start(t, "learn", "2.1")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
@@ -40,7 +40,7 @@ func TestLab(t *testing.T) {
 // TestRepeatQuestion disturbs a lab with a click. The page must say so, and continue on a clean cluster.
 func TestRepeatQuestion(t *testing.T) {
 	longrun.Only(t)
-	origin, path := start(t, "learn", "3")
+	origin, path := start(t, "learn", "2.1")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
@@ -66,6 +66,7 @@ const ownLab = `# Locks
 members: 1
 about: A lock that outlives its owner
 believed: a lock ends with its owner.
+truth: a lock ends with its lease.
 
 ## Predict
 
@@ -104,7 +105,7 @@ func TestOwnLab(t *testing.T) {
 	page.Click("aside.lab button", "later")
 	for _, answer := range []struct{ typed, shows string }{
 		{"about 110", "invalid answer: type a duration"}, {"50 s", "Count again."},
-		{"110 s", "common belief: a lock ends with its owner"},
+		{"110 s", "In fact, a lock ends with its lease."},
 	} {
 		page.Fill("aside.lab li.open input", answer.typed)
 		page.Press("Enter")
@@ -115,7 +116,7 @@ func TestOwnLab(t *testing.T) {
 // TestLabWaitsForPicture runs commands in a lab about replication. Their output must not appear before the picture shows what they did.
 func TestLabWaitsForPicture(t *testing.T) {
 	longrun.Only(t)
-	origin, path := start(t, "learn", "15")
+	origin, path := start(t, "learn", "6.1")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
@@ -149,8 +150,8 @@ func TestMission(t *testing.T) {
 func TestEveryLab(t *testing.T) {
 	longrun.Only(t)
 	var all [][]string
-	for i := range labs.Names() {
-		all = append(all, []string{"learn", strconv.Itoa(i + 1)})
+	for _, label := range lessons.Labels() {
+		all = append(all, []string{"learn", label})
 	}
 	for _, name := range labs.Missions() {
 		all = append(all, []string{"learn", "rescue", name})

@@ -47,9 +47,14 @@ func TestPlayground(t *testing.T) {
 		{"untrusted links", func(p tab) { untrustedLinks(p, downloads) }},
 		{"typing ahead", typeAhead},
 		{"own compaction", compactAhead},
+		{"later compaction", compactFurther},
+		{"typed answer", keepTypedAnswer},
 		{"failed repair", failToRepair},
+		{"forged repair", forgeRepair},
 		{"guide", func(p tab) { pasteGuide(p, downloads) }},
+		{"long guide", pasteLongGuide},
 		{"phone", usePhone},
+		{"scene on a phone", watchOnPhone},
 		{"picture", followTerminal},
 		{"sandbox", sandbox},
 		{"login", logInWithinFrame},
@@ -207,11 +212,18 @@ func upload(p tab, backup string) {
 	}
 	drop("new Uint8Array(33 << 20)")
 	p.see("is too large")
-	drop(`"no snapshot"`)
-	p.see("reading the snapshot")
-	drop(fmt.Sprintf("Uint8Array.from(atob(%q), (c) => c.charCodeAt(0))", base64.StdEncoding.EncodeToString(content)))
+	dropBytes := func(content []byte) {
+		encoded := base64.StdEncoding.EncodeToString(content)
+		drop(fmt.Sprintf("Uint8Array.from(atob(%q), (c) => c.charCodeAt(0))", encoded))
+	}
+	dropBytes(content)
 	p.see("which no link can hold")
-	p.run("upkeepctl get greeting", "hello")
+	p.run("upkeepctl put own work", "OK")
+	dropBytes(p.Picture())
+	p.see("dropped.db is not a snapshot")
+	dropBytes(content[:len(content)/2])
+	p.see("dropped.db cannot be opened")
+	p.run("upkeepctl get greeting; upkeepctl get own", "hello\nown\nwork")
 	p.Eval("setTimeout(() => location.reload())")
 	p.Wait("the reloaded page", `document.body?.innerText.includes("Drop the file here again")`)
 }
@@ -220,7 +232,7 @@ func upload(p tab, backup string) {
 func untrustedLinks(p tab, downloads string) {
 	for _, link := range [][2]string{
 		{strings.Repeat("&sh=status", 1001), "more than 1000 steps"},
-		{"sh=" + strings.Repeat("x", 4001), "more than 4000 characters"},
+		{"sh=" + strings.Repeat("x", 100_000), "more than 100000 characters"},
 		{"wait=3600&wait=1", "more than an hour"},
 		{"call=" + url.QueryEscape("../elsewhere   {}"), "not a command for the cluster"},
 		{"seed=-1", "not a number"},
@@ -281,10 +293,11 @@ func playSceneLessons(p tab) {
 	}
 }
 
-// missingFiles removes one file after the other. The page must report each of them.
+// missingFiles removes one file at a time. The page must report each of them.
 func missingFiles(p tab, site string) {
 	for i, name := range []string{"console/vendor/htm.js", "contents.json", "course.json", "guide.js", "course.css"} {
-		if err := os.Remove(filepath.Join(site, name)); err != nil {
+		path := filepath.Join(site, name)
+		if err := os.Rename(path, path+".gone"); err != nil {
 			p.t.Fatal(err)
 		}
 		p.Expect(name)
@@ -297,5 +310,8 @@ func missingFiles(p tab, site string) {
 			message += "|a file that it needs,"
 		}
 		p.until("a message about "+name, fmt.Sprintf("%s.match(%q)", text, "("+message+") cannot be loaded"))
+		if err := os.Rename(path+".gone", path); err != nil { // browsers differ in which of two errors comes first
+			p.t.Fatal(err)
+		}
 	}
 }

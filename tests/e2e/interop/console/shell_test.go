@@ -57,7 +57,8 @@ func without(all, others []string) []string {
 func useKeyboard(p tab) {
 	p.open("#seed=4&sh=kill+1&sh=advance+until%3Dleader&sh=upkeepctl+put+old+'a;b'+--endpoints+$url2" +
 		"&wait=2&sh=start+1")
-	p.run("# from a guide\n$ etcdctl put a 1\nOK\n$ etcdctl get \\\n  old", "OK\nold\na;b\n")
+	p.enter("# from a guide\n$ etcdctl put a 1\nOK\n$ etcdctl get \\\n  old")
+	p.ends("etcdctl put a 1\n$ etcdctl get \\\n  old", "OK\nold\na;b\n")
 	answer := func(kind, want string, lines ...string) {
 		for _, line := range lines {
 			p.until("the field for input", fmt.Sprintf(`document.activeElement.matches(".answer[type=%s]")`, kind))
