@@ -98,3 +98,35 @@ func TestEquallyBlockedMembersKeepTheirLeader(t *testing.T) {
 		expectPuts(t, c.NewClient())
 	})
 }
+
+// The member that has overtaken the two others is lost. Neither of them is a better leader than the other.
+func TestOvertakenMembersDoNotTakeTurnsAtLeading(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, fewInBatch)
+		ahead, blocked := c.Member(0), c.Members()[1:]
+		c.MoveLeader(ahead)
+		time.Sleep(time.Second) // for the commits of the start
+		for _, m := range blocked {
+			m.Stall(stall.Commit, time.Hour)
+		}
+		for range 20 {
+			_ = putSoon(t, ahead.Client(), "k") // for entries
+		}
+		time.Sleep(20 * time.Second)
+		ahead.Kill()
+		time.Sleep(20 * time.Second)
+		before := blocked[0].Status()
+		time.Sleep(30 * time.Second)
+		if after := blocked[0].Status(); after.Leader == 0 || after.RaftTerm != before.RaftTerm {
+			t.Errorf("%x leads after %d more elections", after.Leader, after.RaftTerm-before.RaftTerm)
+		}
+		// They hand over as soon as there is a better leader.
+		ahead.Restart()
+		c.Wait("the third member to lead", func() bool { return ahead.Server().Leader() == ahead.Server().ID() })
+		for _, m := range blocked {
+			m.EndStalls()
+		}
+		time.Sleep(10 * time.Second)
+		expectPuts(t, c.NewClient())
+	})
+}
