@@ -24,6 +24,7 @@ type space struct {
 	// size is shared by the files below the directories that roots returns; see Machine.SizeDisk.
 	size  int64
 	roots func() []string
+	copy  *sharedCopy // see Machine.CopySharingBlocks; may be nil
 }
 
 func (d *disk) changeSpace(change func(*space)) {
@@ -32,10 +33,14 @@ func (d *disk) changeSpace(change func(*space)) {
 	change(&d.mu.space)
 }
 
-func (d *disk) freeBytes(dir string) (int64, error) {
+func (d *disk) currentSpace() space {
 	d.mu.Lock()
-	s := d.mu.space
-	d.mu.Unlock()
+	defer d.mu.Unlock()
+	return d.mu.space
+}
+
+func (d *disk) freeBytes(dir string) (int64, error) {
+	s := d.currentSpace()
 	switch {
 	case s.full:
 		return 0, nil
@@ -56,7 +61,7 @@ func (s space) used() (sum int64) {
 	for _, root := range s.roots() {
 		sum += usedBytes(root)
 	}
-	return sum
+	return sum + s.copy.ownBytes()
 }
 
 // usedBytes returns the space that the files below root take. It skips the files that are removed meanwhile.
