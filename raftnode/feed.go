@@ -145,6 +145,25 @@ func (s *feeds) lastCommon(id uint64) (index uint64, known bool) {
 	return r.hint, r.feeds < maxRejections
 }
 
+// askIfAhead asks a member for its position if it is due to get the state, but has applied more than it has
+// acknowledged. It has copied a database by itself then, and may have no room for another one. Raft would learn of this
+// only at the end of the transfer.
+func (s *feeds) askIfAhead(id, applied uint64) {
+	isAhead := false
+	s.raft.raw.WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if of == id {
+			isAhead = pr.State == tracker.StateSnapshot && applied > pr.Match
+		}
+	})
+	if isAhead {
+		// A follower answers an append below its commit index by acknowledging that index.
+		s.cfg.Transport.Send([]*raftpb.Message{{
+			Type: raftpb.MsgApp.Enum(), To: new(id), From: new(s.cfg.ID), Term: new(s.raft.term),
+			Index: new(uint64(0)), LogTerm: new(uint64(0)),
+		}})
+	}
+}
+
 // forget removes f, and reports whether f was still the current feed to its member.
 func (s *feeds) forget(f *feed) bool {
 	if s.to[f.to] != f {

@@ -399,22 +399,28 @@ func TestForcedStartUsesTheRecordedCopy(t *testing.T) {
 	})
 }
 
+// startKeepingUp returns a story whose member has a file of oldMiB and the whole log, and is not stuck yet.
+func startKeepingUp(t *testing.T) *stuckStory {
+	c := cluster.Start(t, withoutRecovery())
+	s := &stuckStory{t: t, c: c, leader: c.Member(0), second: c.Member(1), stuck: c.Member(2)}
+	c.MoveLeader(s.leader)
+	s.id = s.stuck.Server().ID()
+	s.stuck.Stop()
+	s.stuck.Run() // so that it starts again by itself
+	c.WaitFor(time.Minute, "the start", s.isBack)
+	s.put("first")
+	if err := writeMebibytes(t, s.leader, oldMiB, 100*time.Millisecond); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Second) // until it is in the file
+	return s
+}
+
 // The files of the others fit beside the member's own, but its next commit does not. It has the whole log, so the
 // leader sends it no state.
 func TestMemberReturnsFromACommitThatDoesNotFit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, withoutRecovery())
-		s := &stuckStory{t: t, c: c, leader: c.Member(0), second: c.Member(1), stuck: c.Member(2)}
-		c.MoveLeader(s.leader)
-		s.id = s.stuck.Server().ID()
-		s.stuck.Stop()
-		s.stuck.Run() // so that it starts again by itself
-		c.WaitFor(time.Minute, "the start", s.isBack)
-		s.put("first")
-		if err := writeMebibytes(t, s.leader, oldMiB, 100*time.Millisecond); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second) // until it is in the file
+		s := startKeepingUp(t)
 		s.stuck.Stall(stall.Commit, time.Hour)
 		if err := writeMebibytes(t, s.leader, 40, 10*time.Millisecond); err != nil {
 			t.Fatal(err)
@@ -424,6 +430,50 @@ func TestMemberReturnsFromACommitThatDoesNotFit(t *testing.T) {
 		s.stuck.EndStalls()
 		s.awaitProblem("cannot commit.*upkeepctl compaction ")
 		s.compact()
+		s.checkReturn()
+	})
+}
+
+// The disk is so full that the WAL stalls. The member has applied all that it has stored, and no commit waits.
+func TestMemberReturnsFromAStalledWAL(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startKeepingUp(t)
+		s.stuck.SizeDisk(s.stuck.DiskUsed())
+		if err := writeMebibytes(t, s.leader, 8, 0); err != nil {
+			t.Fatal(err)
+		}
+		s.put("last")
+		s.awaitProblem("cannot write to its log.*upkeepctl compaction ")
+		s.compact()
+		s.checkReturn()
+	})
+}
+
+// The space of a database stays in use while a copy shares its blocks. The member waits until the copy is removed.
+func TestReturnWaitsForACopyThatSharesBlocks(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startStuck(t)
+		if err := s.stuck.CopySharingBlocks(); err != nil {
+			t.Fatal(err)
+		}
+		s.stuck.SizeDisk(s.stuck.DiskUsed())
+		s.compact()
+		s.awaitProblem("has given up its own.*free [0-9.]+ .iB there")
+		s.stuck.RemoveCopy()
+		s.checkReturn()
+	})
+}
+
+// The copy takes most of the disk, so the state of the leader does not fit beside it either. The leader must learn that
+// the member no longer needs that state, or the member would give up one copy after the other.
+func TestMemberReturnsWithACopyThatTakesMostOfItsDisk(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startStuck(t)
+		const moreMiB = 16
+		if err := writeMebibytes(t, s.leader, moreMiB, 100*time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+		s.stuck.SizeDisk(s.stuck.DiskUsed() + (moreMiB+55)<<20) // with the reserve of three members
 		s.checkReturn()
 	})
 }
