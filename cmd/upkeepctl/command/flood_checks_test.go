@@ -89,7 +89,29 @@ func (p *floodedCluster) dataFits() bool {
 	data := f.GetAccount().GetPackedData()
 	// All members run on one machine, so each keeps room for the tombstones of all.
 	needed := 2*data + members*f.GetDiskNeeds().GetTombstones() + (members+2)*16<<20
-	return !p.crowded.Load() && p.sharing() == 0 && data > 0 && needed < p.diskBytes
+	return !p.crowded.Load() && !p.shares.Load() && p.sharing() == 0 && data > 0 && needed < p.diskBytes
+}
+
+// checkCompactionHelps demands that each compaction in the text of a status ends the refusal that it is for.
+func (p *floodedCluster) checkCompactionHelps(text string) {
+	// A program that grows takes the space that a member frees, and a copy keeps it. No member can foresee that.
+	if (p.other.then == "grows" && p.crowded.Load()) || p.shares.Load() {
+		return
+	}
+	const compaction = "upkeepctl compaction"
+	_, remedy, _ := strings.Cut(text, "To accept writes again:")
+	remedy, _, _ = strings.Cut(remedy, "To prevent the next alarm:")
+	if strings.Contains(remedy, compaction) && !p.becomes(p.majorityWrites) {
+		p.t.Errorf("the history was given up, but writes are still refused:\n%s", p.ctl("maintenance status"))
+	}
+	for _, m := range p.c.Members() {
+		costsHistory := func(problem string) bool {
+			return strings.HasPrefix(problem, "the disk of "+m.Name) && strings.Contains(problem, compaction)
+		}
+		if slices.ContainsFunc(strings.Split(text, "Problem "), costsHistory) {
+			p.checkReturns(m)
+		}
+	}
 }
 
 // checkReturns demands that a member catches up without any further command, after history was given up for it.
@@ -122,13 +144,17 @@ func (p *floodedCluster) checkGivenUp(m *cluster.Member) {
 	}
 }
 
-// checkAcknowledged demands that each member has the last key of each writer.
+// checkAcknowledged demands that each member that takes writes has the last key of each writer.
 func (p *floodedCluster) checkAcknowledged() {
 	if p.acknowledged == nil {
 		return
 	}
-	for _, key := range p.acknowledged.Range {
-		for _, m := range p.c.Members() {
+	for i, writes := range p.writing() {
+		if !writes {
+			continue
+		}
+		m := p.c.Members()[i]
+		for _, key := range p.acknowledged.Range {
 			resp, err := p.clientOf(m).Get(p.t.Context(), key.(string), clientv3.WithCountOnly())
 			if err != nil || resp.Count != 1 {
 				p.t.Errorf("%s lacks the acknowledged key %.40s: %v", m.Name, key, err)
@@ -137,14 +163,31 @@ func (p *floodedCluster) checkAcknowledged() {
 	}
 }
 
-// completeUndo repeats the undo. It must succeed, unless its history is gone, or its keys do not fit.
+// checkIDs demands that each member that runs has its first ID. Call it before a member is replaced.
+func (p *floodedCluster) checkIDs() {
+	for i, id := range p.ids {
+		if f := figuresOf(p.c.Member(i)); f != nil && f.Member != id {
+			p.t.Errorf("%s had the ID %x, and has %x", f.Name, id, f.Member)
+		}
+	}
+}
+
+// completeUndo repeats the undo. It must bring all keys back, unless its history is gone, or they do not fit.
 func (p *floodedCluster) completeUndo() {
-	if p.deletion == 0 || figuresOf(p.leader()).GetCompactRevision() >= p.deletion {
+	isCompacted := func() bool { return figuresOf(p.leader()).GetCompactRevision() >= p.deletion }
+	if p.deletion == 0 || isCompacted() {
 		return
 	}
 	code, out := p.run("undo", fmt.Sprint(p.deletion), "--endpoints", p.leader().ClientURL())
-	if code != 0 && !strings.Contains(out, "space exceeded") && !strings.Contains(out, "compacted") {
+	lacksRoom := !p.enlarges && strings.Contains(out, "space exceeded")
+	if code != 0 && !lacksRoom && !isCompacted() {
 		p.t.Errorf("the undo cannot be completed: %s", out)
+	}
+	if code == 0 {
+		resp, err := p.everyone.Get(p.t.Context(), "data/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+		if err != nil || resp.Count != p.deleted {
+			p.t.Errorf("the undo has not brought %d keys back: %v, %v", p.deleted, resp, err)
+		}
 	}
 	p.cure("the undo", p.majorityWrites)
 }
