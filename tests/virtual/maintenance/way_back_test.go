@@ -473,7 +473,8 @@ func TestMemberReturnsWithACopyThatTakesMostOfItsDisk(t *testing.T) {
 		if err := writeMebibytes(t, s.leader, moreMiB, 100*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
-		s.stuck.SizeDisk(s.stuck.DiskUsed() + (moreMiB+55)<<20) // with the reserve of three members
+		s.stuck.SizeDisk(s.stuck.DiskUsed() + (moreMiB+55)<<20)           // with the reserve of three members
+		s.c.WaitFor(90*time.Second, "the return of the member", s.isBack) // a longer loop of copies is slow
 		s.checkReturn()
 	})
 }
