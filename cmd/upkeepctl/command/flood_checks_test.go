@@ -101,7 +101,9 @@ func (p *floodedCluster) checkCompactionHelps(text string) {
 	const compaction = "upkeepctl compaction"
 	_, remedy, _ := strings.Cut(text, "To accept writes again:")
 	remedy, _, _ = strings.Cut(remedy, "To prevent the next alarm:")
-	if strings.Contains(remedy, compaction) && !p.becomes(p.majorityWrites) {
+	// An alarm refuses the writes of all members. The leader stands for them, because a learner never takes any.
+	leaderWrites := func() bool { return p.writing()[slices.Index(p.c.Members(), p.leader())] }
+	if strings.Contains(remedy, compaction) && !p.becomes(leaderWrites) {
 		p.t.Errorf("the history was given up, but writes are still refused:\n%s", p.ctl("maintenance status"))
 	}
 	for _, m := range p.c.Members() {
