@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +19,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func check(t *testing.T, err error) {
@@ -138,13 +139,7 @@ func ask(t *testing.T, queries ...query) []answer {
 func exposed(t *testing.T) map[string][]string {
 	t.Helper()
 	registry := prometheus.NewRegistry()
-	var sources metrics.Sources
-	fields := reflect.ValueOf(&sources).Elem()
-	for i := range fields.NumField() {
-		kind := fields.Field(i).Type()
-		fields.Field(i).Set(reflect.MakeFunc(kind, func([]reflect.Value) []reflect.Value { return []reflect.Value{reflect.Zero(kind.Out(0))} }))
-	}
-	metrics.New(registry, false).Observe(sources)
+	metrics.New(registry, false).ObserveLimits(func() []metrics.Limit { return nil })
 
 	descriptions := make(chan *prometheus.Desc)
 	go func() {
@@ -160,7 +155,26 @@ func exposed(t *testing.T) map[string][]string {
 		}
 		found[parts[1]] = strings.Split(parts[2], ",")
 	}
+	// The metrics that a member reads from its parts at each scrape have no labels.
+	for _, line := range unlabelled.FindAllStringSubmatch(scrapeOnce(t), -1) {
+		if name := line[1]; found[name] == nil && found[histogramPart.ReplaceAllString(name, "")] == nil {
+			found[name] = []string{""}
+		}
+	}
 	return found
+}
+
+var unlabelled = regexp.MustCompile(`(?m)^(\w+) `)
+
+// scrapeOnce returns the page of metrics of a new member.
+func scrapeOnce(t *testing.T) (page string) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		r := newRecorder(c, "")
+		defer r.client.CloseIdleConnections()
+		page = r.page(c.Leader())
+	})
+	return page
 }
 
 var (

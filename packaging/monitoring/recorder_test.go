@@ -27,11 +27,7 @@ type recorder struct {
 // record scrapes the members at an interval of some minutes, until the returned function is called. This returns the
 // series of the metrics whose names are in wanted, in the notation of the command promql.
 func record(t *testing.T, c *cluster.Cluster, wanted string, interval int) (stop func() []string) {
-	host := c.Network().Host("127.0.9.9")
-	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
-	r := &recorder{members: c.Members(), wanted: wanted, values: map[string][]string{}}
-	r.client.Transport = &http.Transport{DialContext: dial, DisableCompression: true}
-	r.client.Timeout = 10 * time.Second
+	r := newRecorder(c, wanted)
 	ctx, cancel := context.WithCancel(t.Context())
 	var loop sync.WaitGroup
 	r.scrape(interval)
@@ -97,4 +93,13 @@ func (r *recorder) page(m *cluster.Member) string {
 		return ""
 	}
 	return string(text)
+}
+
+func newRecorder(c *cluster.Cluster, wanted string) *recorder {
+	host := c.Network().Host("127.0.9.9")
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
+	r := &recorder{members: c.Members(), wanted: wanted, values: map[string][]string{}}
+	r.client.Transport = &http.Transport{DialContext: dial, DisableCompression: true}
+	r.client.Timeout = 10 * time.Second
+	return r
 }

@@ -267,7 +267,7 @@ func TestNextPauseStopsARequestedTask(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		pause := func(since int64) { f.set(func(s *schedulepb.State) { s.Paused = &schedulepb.Pause{Since: since} }) }
 		pause(7)
-		go a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, HasLeader: func() bool { return true }})
+		go a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, View: ledCluster{}})
 		time.Sleep(time.Minute)
 		expectOutcomes(t, f, "")
 		f.set(func(s *schedulepb.State) { s.Paused = nil })
@@ -304,23 +304,22 @@ func TestAgentReportsThatItStops(t *testing.T) {
 // A call waits while another task is open. If the caller stops waiting after the call has started its own task, that task is cancelled.
 func TestCallTakesItsTurn(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
-		led := func() bool { return true }
 		f.begin(&schedulepb.Task{Member: 2})
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		if _, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: led}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("while another member is under maintenance: %v", err)
 		}
 		cancel()
 		time.AfterFunc(time.Minute, func() { f.set(func(s *schedulepb.State) { s.Open = nil }) })
 		start := time.Now()
-		outcome, err := a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: led})
+		outcome, err := a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}})
 		if err != nil || outcome.Bytes != 7 || time.Since(start) != time.Hour+time.Minute {
 			t.Errorf("%v, %v after %v", outcome, err, time.Since(start))
 		}
 		synctest.Wait()
 		ctx, cancel = context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		if _, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: led}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a caller that goes away: %v", err)
 		}
 		synctest.Wait()
@@ -329,16 +328,17 @@ func TestCallTakesItsTurn(t *testing.T) {
 		}
 		free := time.Now().Add(time.Minute)
 		start = time.Now()
-		outcome, err = a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: led, Busy: func(context.Context) string {
+		view := busyCluster{busy: func(context.Context) string {
 			if time.Now().Before(free) {
 				return "m2" // m2 is under maintenance without a task in the schedule
 			}
 			return ""
-		}})
+		}}
+		outcome, err = a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: view})
 		if took := time.Since(start); err != nil || outcome.Bytes != 7 || took < time.Hour+time.Minute || took > time.Hour+2*time.Minute {
 			t.Errorf("while a member is busy without a task: %v, %v after %v", outcome, err, took)
 		}
-		if _, err := a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: func() bool { return false }}); !errors.Is(err, ErrNoSchedule) {
+		if _, err := a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: leaderlessCluster{}}); !errors.Is(err, ErrNoSchedule) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})
@@ -348,17 +348,16 @@ func TestCallTakesItsTurn(t *testing.T) {
 // returns.
 func TestCallThatIsNeverTaken(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, _ *slowWorker, a *Agent) {
-		led := func() bool { return true }
 		stubborn := WorkerFunc(func(context.Context, *schedulepb.Task, func(string, int64, int64)) (*schedulepb.Outcome, error) {
 			time.Sleep(time.Hour)
 			return nil, nil
 		})
-		go a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Work: stubborn, HasLeader: led})
+		go a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Work: stubborn, View: ledCluster{}})
 		synctest.Wait()
 		f.set(func(s *schedulepb.State) { s.Open = nil })
 		returned := make(chan error, 1)
 		go func() {
-			_, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_BACKUP, HasLeader: led})
+			_, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_BACKUP, View: ledCluster{}})
 			returned <- err
 		}()
 		synctest.Wait()
@@ -395,7 +394,7 @@ func TestDetachedWorkContinues(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		start := time.Now()
-		_, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: func() bool { return true }, GoesOn: true})
+		_, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}, GoesOn: true})
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != 10*time.Second {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
@@ -409,7 +408,7 @@ func TestCallWhoseAnswerIsLost(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		f.lost = 1
 		start := time.Now()
-		outcome, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", HasLeader: func() bool { return true }})
+		outcome, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}})
 		if took := time.Since(start); err != nil || outcome.GetBytes() != 7 || took != time.Hour {
 			t.Errorf("%v, %v after %v", outcome, err, took)
 		}
@@ -451,7 +450,7 @@ func TestPhasesAreReportedPromptly(t *testing.T) {
 			}
 			return nil, nil
 		})
-		if _, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Work: worker, HasLeader: func() bool { return true }}); err != nil {
+		if _, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Work: worker, View: ledCluster{}}); err != nil {
 			t.Fatal(err)
 		}
 		if len(phases) != 3 || phases["one"] != 1 || phases["two"] != 1 || phases["three"] != 1 {
@@ -475,7 +474,7 @@ func TestShortPhasesPostponeNoReport(t *testing.T) {
 			}
 			return nil, nil
 		}
-		asked := Asked{Kind: schedulepb.Kind_DEFRAG, Work: WorkerFunc(work), HasLeader: func() bool { return true }}
+		asked := Asked{Kind: schedulepb.Kind_DEFRAG, Work: WorkerFunc(work), View: ledCluster{}}
 		if _, err := a.Call(t.Context(), asked); err != nil {
 			t.Fatal(err)
 		}
@@ -507,7 +506,7 @@ func TestCallDoesNotStartATaskThatWasClosedDuringAStall(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		f.set(func(*schedulepb.State) { f.cut, f.lags = true, true })
 		time.AfterFunc(2*time.Minute, func() { f.set(func(*schedulepb.State) { f.cut = false }) })
-		_, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, HasLeader: func() bool { return true }})
+		_, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, View: ledCluster{}})
 		if !errors.Is(err, errTakenAway) || w.runs != 0 {
 			t.Errorf("the work has started %d times, and the call returns %v; want %v", w.runs, err, errTakenAway)
 		}

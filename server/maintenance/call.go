@@ -5,12 +5,37 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/state/schedule"
 )
 
 // ErrNoSchedule means that there is no leader, so the schedule cannot be changed.
 var ErrNoSchedule = errors.New("there is no leader to coordinate maintenance")
+
+// CallView is what a call must know about the cluster to take its turn.
+type CallView interface {
+	// HasLeader reports whether there is a leader. Without one, the schedule cannot be changed.
+	HasLeader() bool
+	// CheckLog returns an error that matches schedule.ErrPlainLog while the log must be plain.
+	CheckLog() error
+	// Busy returns the name of a member that is under maintenance outside of the schedule, or "" if there is none.
+	Busy(ctx context.Context) string
+}
+
+// CallError converts the errors of [Agent.Call] to those that clients receive.
+func CallError(err error) error {
+	switch {
+	case errors.Is(err, ErrStopping):
+		return raftnode.ErrStopped
+	case errors.Is(err, ErrPaused):
+		return status.Error(codes.Aborted, err.Error())
+	}
+	return err
+}
 
 // Asked describes the maintenance that Call executes.
 type Asked struct {
@@ -24,12 +49,7 @@ type Asked struct {
 	// an open task starts it at once. Other calls start it after Timing.Abandon without a leader, because tasks continue during an
 	// election, and because an election must not start the waiting calls of all members together.
 	Unscheduled func(ctx context.Context) (*schedulepb.Outcome, error)
-	// HasLeader reports whether there is a leader. Without one, the schedule cannot be changed.
-	HasLeader func() bool
-	// PlainLog reports whether the log must be plain. It may be nil.
-	PlainLog func() bool
-	// Busy returns the name of a member that is under maintenance outside of the schedule, or "" if there is none. It may be nil.
-	Busy func(ctx context.Context) string
+	View        CallView
 	// Waiting is called once for each open task for which the call has to wait. It may be nil.
 	Waiting func(open *schedulepb.Task)
 }
@@ -68,16 +88,17 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 		if a.created(open, number) || len(waiting.result) > 0 {
 			return a.result(waiting, number)
 		}
-		leaderless := !asked.HasLeader()
+		leaderless := !asked.View.HasLeader()
 		if !leaderless || open != nil && leaderDeadline.IsZero() {
 			leaderDeadline = time.Now().Add(a.cfg.Timing.Abandon)
 		}
+		if err := asked.View.CheckLog(); err != nil {
+			return nil, err
+		}
 		switch {
-		case asked.PlainLog != nil && asked.PlainLog():
-			return nil, schedule.ErrPlainLog
 		case leaderless && (asked.Unscheduled == nil || time.Now().After(leaderDeadline)):
 			return nil, ErrNoSchedule
-		case leaderless, open != nil, asked.Busy != nil && asked.Busy(ctx) != "":
+		case leaderless, open != nil, asked.View.Busy(ctx) != "":
 			if asked.Waiting != nil && open != nil && told != open.Sequence {
 				told = open.Sequence
 				asked.Waiting(open)

@@ -25,7 +25,7 @@ func TestWaitingCallSurvivesItsCaller(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, _ *slowWorker, a *Agent) {
 		f.begin(&schedulepb.Task{Member: 2})
 		for range 3 {
-			callBriefly(t, a, Asked{HasLeader: func() bool { return true }})
+			callBriefly(t, a, Asked{View: ledCluster{}})
 		}
 		f.set(func(s *schedulepb.State) { s.Open = nil })
 		time.Sleep(4 * time.Hour)
@@ -36,7 +36,7 @@ func TestWaitingCallSurvivesItsCaller(t *testing.T) {
 // Work outside of the schedule survives its caller, too. It ends with the agent.
 func TestUnscheduledWorkSurvivesItsCaller(t *testing.T) {
 	withAgent(t, func(t *testing.T, _ *fakeSchedule, w *slowWorker, a *Agent) {
-		callBriefly(t, a, Asked{HasLeader: func() bool { return false }, Unscheduled: func(ctx context.Context) (*schedulepb.Outcome, error) {
+		callBriefly(t, a, Asked{View: leaderlessCluster{}, Unscheduled: func(ctx context.Context) (*schedulepb.Outcome, error) {
 			return w.Run(ctx, nil, func(string, int64, int64) {})
 		}})
 		time.Sleep(time.Minute)
@@ -51,19 +51,20 @@ func TestUnscheduledWorkSurvivesItsCaller(t *testing.T) {
 func TestWaitingCallOutlastsAnElection(t *testing.T) {
 	for _, becomesPlain := range []bool{false, true} {
 		withAgent(t, func(t *testing.T, f *fakeSchedule, _ *slowWorker, a *Agent) {
-			var leaderless, plain, unscheduled atomic.Bool
+			var view changingCluster
+			var unscheduled atomic.Bool
 			f.begin(&schedulepb.Task{Member: 2})
 			callBriefly(t, a, Asked{
-				HasLeader: func() bool { return !leaderless.Load() }, PlainLog: plain.Load,
+				View:        &view,
 				Unscheduled: func(context.Context) (*schedulepb.Outcome, error) { unscheduled.Store(true); return nil, nil },
 			})
-			leaderless.Store(true)
-			plain.Store(becomesPlain)
+			view.leaderless.Store(true)
+			view.plain.Store(becomesPlain)
 			time.Sleep(55 * time.Second)
 			if unscheduled.Load() != becomesPlain {
 				t.Fatalf("plain log: %v, started outside of the schedule: %v", becomesPlain, unscheduled.Load())
 			}
-			leaderless.Store(false)
+			view.leaderless.Store(false)
 			f.set(func(s *schedulepb.State) { s.Open = nil })
 			time.Sleep(2 * time.Hour)
 			if !becomesPlain {
@@ -79,7 +80,7 @@ func TestCallWithoutLeaderWaitsForTheOpenTask(t *testing.T) {
 		f.begin(&schedulepb.Task{Member: 2})
 		start, timing := time.Now(), a.cfg.Timing
 		_, err := a.Call(t.Context(), Asked{
-			HasLeader:   func() bool { return false },
+			View:        leaderlessCluster{},
 			Unscheduled: func(context.Context) (*schedulepb.Outcome, error) { return nil, nil },
 		})
 		if waited := time.Since(start); err != nil || waited < timing.Abandon || waited > timing.Abandon+timing.Report {

@@ -20,10 +20,10 @@ const electionsBeforeStatus = 3
 // share of their requests to every endpoint that accepts them.
 func (e *Servers) ServeStatusAlone(ctx context.Context) {
 	for {
-		changed := e.Node.LeaderChanged()
+		changed := e.Self.Node.LeaderChanged()
 		var waited <-chan time.Time
-		if e.Node.Lead() == 0 {
-			waited = time.After(electionsBeforeStatus * e.Config.ElectionTimeout)
+		if e.Self.Node.Lead() == 0 {
+			waited = time.After(electionsBeforeStatus * e.Self.Config.ElectionTimeout)
 		}
 		select {
 		case <-ctx.Done():
@@ -34,10 +34,10 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 			continue
 		case <-waited:
 		}
-		self, _ := e.Health.State.Cluster.Member(e.Health.ID)
+		self, _ := e.Health.Self.Cluster.Member(e.Health.Self.ID)
 		hasServed := len(self.ClientURLs) > 0
 		if hasServed && !e.lacksUsers() {
-			e.Logger.Warn("found no leader since the start; this member answers only requests for its status until a majority runs")
+			e.Self.Logger.Warn("found no leader since the start; this member answers only requests for its status until a majority runs")
 			e.serveStatus()
 			return
 		}
@@ -46,13 +46,13 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 
 // lacksUsers reports whether anybody could read the status, although the member is meant to have users.
 func (e *Servers) lacksUsers() bool {
-	return e.Config.UsersFile != "" && !e.Health.State.Auth.Enabled()
+	return e.Self.Config.UsersFile != "" && !e.Health.Self.Auth.Enabled()
 }
 
 // ServeBesideRival serves the status, the metrics and the health checks of a member that does not become ready while
 // there are two clusters. rival returns an error if there are.
 func (e *Servers) ServeBesideRival(ctx context.Context, rival func() error) {
-	for routine.Sleep(ctx, electionsBeforeStatus*e.Config.ElectionTimeout) == nil && !e.Life.IsReady() {
+	for routine.Sleep(ctx, electionsBeforeStatus*e.Self.Config.ElectionTimeout) == nil && !e.Life.IsReady() {
 		if rival() != nil && !e.lacksUsers() {
 			e.serveStatus()
 			return
@@ -71,7 +71,7 @@ func (e *Servers) serveStatus() {
 // ServeProbes serves the health checks, the version and the metrics on the client port if the start takes long,
 // whatever the reason is. Otherwise, monitoring could not see a member without quorum.
 func (e *Servers) ServeProbes(ctx context.Context) {
-	if routine.Sleep(ctx, electionsBeforeStatus*e.Config.ElectionTimeout) == nil {
+	if routine.Sleep(ctx, electionsBeforeStatus*e.Self.Config.ElectionTimeout) == nil {
 		e.servePages()
 	}
 }

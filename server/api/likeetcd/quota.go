@@ -19,9 +19,10 @@ type quotaCheck struct {
 
 func (q quotaCheck) Apply(entry raftnode.Entry) []raftnode.Result {
 	e := q.etcd
-	before := e.limit.Size()
+	before := e.state.Backend.QuotaBytes()
 	results := q.StateMachine.Apply(entry)
-	if overflows(e.limit, before, entry.Commands, results) {
+	after := e.state.Backend.QuotaBytes()
+	if overflows(e.settings.Quota(), before, after, entry.Commands, results) {
 		e.overflowed.Add(1)
 		select {
 		case <-e.overflows: // this one replaces it
@@ -32,19 +33,17 @@ func (q quotaCheck) Apply(entry raftnode.Entry) []raftnode.Result {
 	return results
 }
 
-// overflows reports whether one of the commands that were just applied had no room. size is that of the file before
-// the first one.
+// overflows reports whether one of the commands that were just applied had no room. size and after are the sizes of the
+// file before the first one and after the last one.
 //
 // etcd has one entry for each command, so the earlier commands of a batch count as stored. They count only up to the
 // actual size afterward, because they may have used free pages.
-func overflows(limit quota.Limit, size int64, commands []*pb.InternalRaftRequest, results []raftnode.Result) bool {
-	after := limit.Size()
-	limit.Size = func() int64 { return size }
+func overflows(quotaBytes, size, after int64, commands []*pb.InternalRaftRequest, results []raftnode.Result) bool {
 	for i, command := range commands {
 		if i >= len(results) || results[i].Err != nil {
 			continue
 		}
-		if limit.Admit(command) != nil {
+		if !quota.Fits(quota.Cost(command), size, quotaBytes) {
 			return true
 		}
 		size = min(size+storedCost(command, results[i].Value), after)

@@ -35,10 +35,10 @@ func TestOverflowOfBatch(t *testing.T) {
 		"nested one succeeds": {nested, raftnode.Result{Value: around(succeeded)}, 2 * value, true},
 		"nested one fails":    {nested, raftnode.Result{Value: around(failed)}, value, false},
 	} {
-		limit := quota.Limit{MaxBytes: 100_000, Size: func() int64 { return before + first.growth }}
+		after := before + first.growth
 		batch := []*pb.InternalRaftRequest{{Txn: first.txn}, {Txn: put}}
 		results := []raftnode.Result{first.result, {Value: succeeded}}
-		if got := overflows(limit, before, batch, results); got != first.want {
+		if got := overflows(100_000, before, after, batch, results); got != first.want {
 			t.Errorf("%s: got %v, want %v", name, got, first.want)
 		}
 	}
@@ -51,8 +51,8 @@ func TestOverflowAddsUp(t *testing.T) {
 	batch := []*pb.InternalRaftRequest{txn, txn, txn}
 	const before = 75_000
 	for succeeded, want := range map[int64]bool{0: false, 1: false, 3: true} {
-		limit := quota.Limit{MaxBytes: 100_000, Size: func() int64 { return before + succeeded*10_000 }}
-		if got := overflows(limit, before, batch, make([]raftnode.Result, len(batch))); got != want {
+		after := before + succeeded*10_000
+		if got := overflows(100_000, before, after, batch, make([]raftnode.Result, len(batch))); got != want {
 			t.Errorf("after %d successful comparisons, got %v, want %v", succeeded, got, want)
 		}
 	}

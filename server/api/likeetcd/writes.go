@@ -42,8 +42,8 @@ func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 
 // full reports whether the database has reached its quota.
 func (p proposer) full() bool {
-	limit := p.etcd.limit
-	return limit.Bytes() >= 0 && limit.Size() >= limit.Bytes()
+	limit := p.etcd.settings.Quota()
+	return limit >= 0 && p.etcd.state.Backend.QuotaBytes() >= limit
 }
 
 // leases answers renewals with the revision of this member, even if it lags.

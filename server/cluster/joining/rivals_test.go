@@ -42,7 +42,7 @@ func TestOnlyOwnMachinesCompete(t *testing.T) {
 			var running sync.WaitGroup
 			running.Go(func() { guard.Run(t.Context()) })
 			t.Cleanup(running.Wait)
-			m := NewMember(MemberConfig{
+			m := NewResponder(ResponderConfig{
 				ID: 1, ClusterID: 1, Settings: settings, Cluster: cluster, Guard: guard, Logger: zap.NewNop(),
 				Lineage: func() uint64 { return 1 }, Revision: func() int64 { return 1 }, HasLeader: yes, IsReady: yes,
 				LogReaches: func() raftnode.Position { return raftnode.Position{} },

@@ -23,7 +23,7 @@ import (
 // rule ends when the cluster gets a second member. A forced member follows the rules of package lineage instead.
 
 // Separate returns an error while this member must refuse writes because it is one of several separate clusters.
-func (m *Member) Separate() error {
+func (m *Responder) Separate() error {
 	if err := m.separate.Load(); err != nil {
 		return *err
 	}
@@ -31,7 +31,7 @@ func (m *Member) Separate() error {
 }
 
 // FindSeparate updates Separate once. The member must have applied its log.
-func (m *Member) FindSeparate(ctx context.Context) {
+func (m *Responder) FindSeparate(ctx context.Context) {
 	if !m.wasAlwaysAlone() {
 		m.separate.Store(nil)
 		return
@@ -64,7 +64,7 @@ func (m *Member) FindSeparate(ctx context.Context) {
 }
 
 // WatchSeparate repeats FindSeparate until ctx ends, or until the cluster gets a second member.
-func (m *Member) WatchSeparate(ctx context.Context) {
+func (m *Responder) WatchSeparate(ctx context.Context) {
 	defer m.separate.Store(nil)
 	hasList := m.Settings.Joins() || len(m.Settings.InitialCluster) > 1
 	for hasList && m.wasAlwaysAlone() && routine.Sleep(ctx, m.Settings.ElectionTimeout) == nil {
@@ -72,16 +72,16 @@ func (m *Member) WatchSeparate(ctx context.Context) {
 	}
 }
 
-func (m *Member) wasAlwaysAlone() bool {
+func (m *Responder) wasAlwaysAlone() bool {
 	return len(m.Cluster.Members()) == 1 && len(m.Cluster.Removed()) == 0 && len(m.Record.Ancestors) == 0
 }
 
 // isOwnFlag reports whether the flags advertise a URL for this member.
-func (m *Member) isOwnFlag(u string) bool { return slices.Contains(m.Settings.PeerURLs(), u) }
+func (m *Responder) isOwnFlag(u string) bool { return slices.Contains(m.Settings.PeerURLs(), u) }
 
 // namedMachines returns the URLs in --join or --initial-cluster, with the names that the latter gives them. It returns
 // none if the flag names only one machine.
-func (m *Member) namedMachines() map[string]string {
+func (m *Responder) namedMachines() map[string]string {
 	names := map[string]string{}
 	if m.Settings.Joins() {
 		machines, _ := m.Settings.Machines() // none if the list cannot be read

@@ -15,7 +15,7 @@ import (
 // keeps them from founding a second cluster. They wait only shortly for such a call (see boot.Join), so they are called as often as the transport
 // calls a member that is down. It is enough that the leader does this, if there is one. The others call more rarely, to know their Rival.
 // For the same purpose, members with and without --join call the other strangers.
-func (m *Member) CallStrangers(ctx context.Context) {
+func (m *Responder) CallStrangers(ctx context.Context) {
 	last := map[string]*peerpb.JoiningAnswer{} // of the strangers
 	quiet := map[string]time.Time{}            // the time of the last call, by URL
 	for routine.Sleep(ctx, m.Settings.ElectionTimeout/2) == nil {
@@ -41,7 +41,7 @@ func (m *Member) CallStrangers(ctx context.Context) {
 // strangers returns the URLs at which another cluster may run: the machines in --join, the peers at whose addresses
 // somebody else answers, and the members that this one has left behind. It leaves out this member and those that it
 // reaches.
-func (m *Member) strangers() (urls []string) {
+func (m *Responder) strangers() (urls []string) {
 	machines, _ := m.Settings.Machines() // none if the list cannot be read
 	reached := slices.DeleteFunc(m.Cluster.Members(), func(one membership.Member) bool {
 		return one.ID != m.ID && m.Transport.ActiveSince(one.ID).IsZero()
@@ -59,13 +59,13 @@ func (m *Member) strangers() (urls []string) {
 }
 
 // isInJoin reports whether --join contains a URL.
-func (m *Member) isInJoin(u string) bool {
+func (m *Responder) isInJoin(u string) bool {
 	machines, _ := m.Settings.Machines() // none if the list cannot be read
 	return slices.ContainsFunc(machines, func(machine string) bool { return m.urlOf(machine) == u })
 }
 
 // peerAt returns the other member that has a URL.
-func (m *Member) peerAt(u string) (peer membership.Member, found bool) {
+func (m *Responder) peerAt(u string) (peer membership.Member, found bool) {
 	for _, one := range m.Cluster.Members() {
 		if one.ID != m.ID && !slices.Contains(m.Gone, one.ID) && slices.Contains(one.PeerURLs, u) {
 			return one, true
@@ -79,7 +79,7 @@ func overlap(a, b []string) bool {
 }
 
 // isListed reports whether the member list contains a URL. The transport then calls it often enough.
-func (m *Member) isListed(u string) bool { return hasURL(m.Cluster.Members(), u) }
+func (m *Responder) isListed(u string) bool { return hasURL(m.Cluster.Members(), u) }
 
 func hasURL(members []membership.Member, u string) bool {
 	return slices.ContainsFunc(members, func(one membership.Member) bool { return slices.Contains(one.PeerURLs, u) })

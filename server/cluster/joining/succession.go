@@ -22,7 +22,7 @@ func Succeeds(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
 
 // isSucceededBy is Succeeds for this member. It is false once this side has been chosen, and if two members were
 // forced, because each has removed the other.
-func (m *Member) isSucceededBy(a *peerpb.JoiningAnswer) bool {
+func (m *Responder) isSucceededBy(a *peerpb.JoiningAnswer) bool {
 	list, _ := m.Settings.Machines() // none if the list cannot be read
 	isElsewhere := len(list) > 0 && len(a.From.List) > 0 && !overlap(list, a.From.List)
 	if isElsewhere && !slices.Contains(a.From.Ancestors, m.Lineage()) {
@@ -37,7 +37,7 @@ func (m *Member) isSucceededBy(a *peerpb.JoiningAnswer) bool {
 
 // isRidOf reports whether this cluster no longer has a member, whether it was removed or replaced. Until this member is
 // ready, its list may also lack members whose addition it has not applied yet.
-func (m *Member) isRidOf(id uint64) bool {
+func (m *Responder) isRidOf(id uint64) bool {
 	isReady := m.IsReady()
 	_, isListed := m.Cluster.Member(id)
 	return m.Cluster.IsRemoved(id) || slices.Contains(m.Gone, id) || isReady && !isListed
@@ -56,7 +56,7 @@ func ancestryOf(m *peerpb.JoiningMachine) lineage.Ancestry {
 
 // noteSuccessor is called with a caller of another lineage. This member may know no address of its successor. But a
 // successor stops this member, so the word of a stranger does not count.
-func (m *Member) noteSuccessor(ctx context.Context, host string, from *peerpb.JoiningMachine) {
+func (m *Responder) noteSuccessor(ctx context.Context, host string, from *peerpb.JoiningMachine) {
 	own, _ := m.Cluster.Member(m.ID)
 	seeksThis := len(from.PeerUrls) > 0 && overlap(from.Former, own.PeerURLs)
 	if seeksThis && m.isSucceededBy(&peerpb.JoiningAnswer{From: from}) && m.Guard.CheckPeer(ctx, host) == nil {
@@ -66,7 +66,7 @@ func (m *Member) noteSuccessor(ctx context.Context, host string, from *peerpb.Jo
 }
 
 // heirs returns the members of this cluster, for a caller whose cluster it succeeds.
-func (m *Member) heirs() (members []*pb.Member) {
+func (m *Responder) heirs() (members []*pb.Member) {
 	if !m.IsReady() { // it may still be applying the log of the old cluster
 		return nil
 	}
@@ -77,7 +77,7 @@ func (m *Member) heirs() (members []*pb.Member) {
 }
 
 // former returns the peer URLs of the members that this cluster has left behind, unless it is a copy.
-func (m *Member) former() []string {
+func (m *Responder) former() []string {
 	p := m.ancestry.Load()
 	if !overlap(m.Settings.PeerURLs(), p.Home) {
 		return nil
@@ -87,7 +87,7 @@ func (m *Member) former() []string {
 
 // Inherit learns from the other members whom this cluster succeeds, so that it does not depend on the one that was
 // forced. It returns once it knows, or when ctx ends.
-func (m *Member) Inherit(ctx context.Context) {
+func (m *Responder) Inherit(ctx context.Context) {
 	for pause := searchInterval / 10; routine.Sleep(ctx, pause) == nil; pause = min(2*pause, checkInterval) {
 		switch own := m.Lineage(); {
 		case own == m.ClusterID || len(m.Record.Ancestors) > 0:
@@ -99,7 +99,7 @@ func (m *Member) Inherit(ctx context.Context) {
 }
 
 // tryInherit returns false if it must be repeated.
-func (m *Member) tryInherit(ctx context.Context) bool {
+func (m *Responder) tryInherit(ctx context.Context) bool {
 	answers, answered := m.askEverybody(ctx, false), map[uint64]bool{m.ID: true}
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		from := answers[u].GetFrom()

@@ -48,7 +48,7 @@ func KnowsMore(a *peerpb.JoiningAnswer, members []membership.Member) bool {
 	})
 }
 
-func (m *Member) isLeftBehindBy(a *peerpb.JoiningAnswer) bool {
+func (m *Responder) isLeftBehindBy(a *peerpb.JoiningAnswer) bool {
 	if !a.Left {
 		return false
 	}
@@ -57,7 +57,7 @@ func (m *Member) isLeftBehindBy(a *peerpb.JoiningAnswer) bool {
 }
 
 // Inquire asks all machines that this member can find whether it was removed, and returns those that answer.
-func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
+func (m *Responder) Inquire(ctx context.Context) (witnesses []Witness) {
 	answers := m.askEverybody(ctx, true)
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[u]; {

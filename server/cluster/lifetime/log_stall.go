@@ -9,6 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
+	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
 // LogStall detects that a member cannot write: an operation of its log has been in progress for as long as a request
@@ -18,22 +20,21 @@ import (
 // A stall counts as a member that is down. /livez and /health?serializable=true pass, because a restart would not
 // repair the disk. docs/metrics.md has the table of all places that show it.
 type LogStall struct {
-	Busy      func() time.Duration // see raftnode.Node.LogBusy
-	Limit     time.Duration        // the timeout of requests
-	Dir       string               // the directory of the log
-	Displaced func() bool          // see boot.Boot.LogDisplaced
-	Logger    *zap.Logger
+	Self *self.Self
+	Boot *boot.Boot
 }
 
 // For returns how long the log has been waiting, or 0 unless it is stalled.
-func (s LogStall) For() time.Duration { return stalledFor(s.Busy(), s.Limit) }
+func (s LogStall) For() time.Duration {
+	return stalledFor(s.Self.Node.LogBusy(), s.Self.Config.RequestTimeout())
+}
 
 // Err returns an error while the log is stalled. Health checks show it to anyone, so it does not name the directory.
 func (s LogStall) Err() error {
 	switch waited := s.For(); {
 	case waited == 0:
 		return nil
-	case s.Displaced():
+	case s.Boot.LogDisplaced():
 		return errors.New("the data directory is gone: if no other member has the data, run " +
 			cmdline.Ctl("snapshot save") + " before you stop this one")
 	default:
@@ -43,7 +44,8 @@ func (s LogStall) Err() error {
 
 // Report logs the start and the end of each stall, until ctx ends.
 func (s LogStall) Report(ctx context.Context) {
-	reportStalls(ctx, s.Busy, s.Limit, s.Logger.With(zap.String("wal-dir", s.Dir)),
+	logger := s.Self.Logger.With(zap.String("wal-dir", boot.NewDir(s.Self.Config).WAL))
+	reportStalls(ctx, s.Self.Node.LogBusy, s.Self.Config.RequestTimeout(), logger,
 		"the log has stalled, so this member cannot write; check whether its disk hangs or is full",
 		"the stall of the log has ended")
 }

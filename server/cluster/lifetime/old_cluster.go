@@ -21,7 +21,7 @@ type OldCluster struct {
 	Repository *backup.Repository
 	Node       *raftnode.Node
 	Store      *mvcc.Store
-	Others     *joining.Member
+	Others     *joining.Responder
 	Logger     *zap.Logger
 }
 

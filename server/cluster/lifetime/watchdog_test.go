@@ -12,6 +12,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/selfcheck"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/server/state/replica"
+	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
 // overtaken is a file system that calls a function during each sync of a directory.
@@ -36,11 +39,13 @@ func TestRebuildOvertakesStop(t *testing.T) {
 	defer db.Close()
 	rebuild := func() error { return errors.Join(image.Close(), db.Replace(t.Context(), image.Path())) }
 	w := Watchdog{
-		Backend: db, Life: New(zap.NewNop(), func() error { return nil }), Config: config.Default(),
-		Notes:   Notes{Dir: boot.Dir{Snap: dir}, Files: overtaken{meanwhile: rebuild}, Logger: zap.NewNop()},
-		IsAlone: func() bool { return false },
+		Self: &self.Self{
+			Config: config.Default(), State: &replica.State{Backend: db, Cluster: membership.New(1, 1)},
+		},
+		Life:  New(zap.NewNop(), func() error { return nil }),
+		Notes: Notes{Dir: boot.Dir{Snap: dir}, Files: overtaken{meanwhile: rebuild}, Logger: zap.NewNop()},
 	}
-	w.Config.RebuildFromPeers = true
+	w.Self.Config.RebuildFromPeers = true
 	close(w.Life.Started)
 	db.Condemn(backend.ErrCorrupt)
 	w.stopDamaged(db.Damage())

@@ -32,11 +32,11 @@ func (m Changer) AdmitJoining(ctx context.Context, peerURLs []string) error {
 }
 
 func (m Changer) readmit(ctx context.Context, lost uint64, peerURLs []string, joins bool) error {
-	if err := m.Node.LinearizableRead(ctx); err != nil {
+	if err := m.Self.Node.LinearizableRead(ctx); err != nil {
 		return err
 	}
 	added, joined := false, joins
-	for _, one := range m.Cluster.Members() {
+	for _, one := range m.Self.Cluster.Members() {
 		isThere := identity.Match(one.PeerURLs, peerURLs)
 		switch {
 		case !isThere && one.ID != lost:
@@ -46,10 +46,10 @@ func (m Changer) readmit(ctx context.Context, lost uint64, peerURLs []string, jo
 			// ID and lost its disk again, so it always gets a new one.
 			added = true
 			continue
-		case !m.Transport.ActiveSince(one.ID).IsZero():
+		case !m.Self.Transport.ActiveSince(one.ID).IsZero():
 			return status.Errorf(codes.FailedPrecondition, "member %s is running at %v", identity.Hex(one.ID), one.PeerURLs)
 		}
-		if err := m.Cluster.CheckLearners(); err != nil && !one.IsLearner {
+		if err := m.Self.Cluster.CheckLearners(); err != nil && !one.IsLearner {
 			return err // otherwise, the member would be removed, but could not be added again
 		}
 		if err := m.remove(ctx, 0, one.ID, true); err != nil {
@@ -72,7 +72,7 @@ func (m Changer) RegainVote(ctx context.Context, mayStay func() bool, logger *za
 			logger.Info("the cluster has the wanted number of voters, so this member stays a learner")
 			return true
 		}
-		_, err := m.Promote(ctx, m.ID)
+		_, err := m.Promote(ctx, m.Self.ID)
 		if err == nil {
 			break
 		}
@@ -81,13 +81,13 @@ func (m Changer) RegainVote(ctx context.Context, mayStay func() bool, logger *za
 			return false
 		}
 	}
-	logger.Info("this member is a voter again", zap.String("local-member-id", identity.Hex(m.ID)))
+	logger.Info("this member is a voter again", zap.String("local-member-id", identity.Hex(m.Self.ID)))
 	return true
 }
 
 // isVoter reports whether this member is a voter. An earlier promotion may have succeeded, although this member has received an error or
 // has ended before the response.
 func (m Changer) isVoter() bool {
-	self, found := m.Cluster.Member(m.ID)
+	self, found := m.Self.Cluster.Member(m.Self.ID)
 	return found && !self.IsLearner
 }

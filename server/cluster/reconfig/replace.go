@@ -30,11 +30,11 @@ const notReadyTimeout = 4 * connectedLongEnough
 // So at no time does the cluster depend on a member on which it did not depend before. The learner must have caught up before the removal, so
 // the promotion follows immediately. If it fails all the same, removed is true.
 func (m Changer) Replace(ctx context.Context, old, next uint64) (removed bool, err error) {
-	term := m.Node.LeadingTerm()
+	term := m.Self.Node.LeadingTerm()
 	if term == 0 {
 		return false, raftnode.ErrNotLeader
 	}
-	if err := m.Node.LinearizableRead(ctx); err != nil { // proves that a majority follows this member
+	if err := m.Self.Node.LinearizableRead(ctx); err != nil { // proves that a majority follows this member
 		return false, err
 	}
 	if next != 0 {
@@ -43,7 +43,7 @@ func (m Changer) Replace(ctx context.Context, old, next uint64) (removed bool, e
 		}
 	}
 	if old != 0 {
-		if next != 0 && !m.Transport.ActiveSince(old).IsZero() && !m.Transport.LogStalled(old) {
+		if next != 0 && !m.Self.Transport.ActiveSince(old).IsZero() && !m.Self.Transport.LogStalled(old) {
 			return false, fmt.Errorf("%w: member %x answers again", ErrOutdated, old)
 		}
 		if err := retry(ctx, func() error { return m.remove(ctx, term, old, true) }); err != nil {

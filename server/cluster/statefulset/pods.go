@@ -57,12 +57,12 @@ func (p *Pods) Follow(ctx context.Context) {
 	defer p.Set.Close()
 	for {
 		// Read the members first. Otherwise, a pod could join in between, and seem surplus according to the earlier number.
-		members := p.Members.Cluster.Members()
+		members := p.Members.Self.Cluster.Members()
 		switch replicas, err := p.Set.Ask(ctx); {
 		case err != nil: // Ask logs it
-		case p.Members.Node.IsLeader():
+		case p.Members.Self.Node.IsLeader():
 			_ = p.dropEnded(ctx, p.Set.Surplus(members, replicas)) // the next round tries again
-		case p.Members.Node.Lead() == 0:
+		case p.Members.Self.Node.Lead() == 0:
 			p.Set.UnblockRollout(ctx)
 		}
 		if routine.Sleep(ctx, Interval) != nil {
@@ -74,7 +74,7 @@ func (p *Pods) Follow(ctx context.Context) {
 // dropEnded removes the given members, except for those that answer.
 func (p *Pods) dropEnded(ctx context.Context, surplus []membership.Member) error {
 	for _, m := range surplus {
-		if m.ID == p.Members.ID || !p.Members.Transport.ActiveSince(m.ID).IsZero() {
+		if m.ID == p.Members.Self.ID || !p.Members.Self.Transport.ActiveSince(m.ID).IsZero() {
 			continue
 		}
 		if err := p.Members.Drop(ctx, m.ID); err != nil {
@@ -100,8 +100,8 @@ func (p *Pods) Leave(isStopping func() bool) {
 	p.askOnceMore()
 	for began, warned := time.Now(), false; !isStopping(); time.Sleep(proposal.RetryInterval) { // it stops if another member removes it
 		replicas, _ := p.Set.Replicas() // 0 if it is unknown; Follow keeps it up to date
-		surplus := p.Set.Surplus(p.Members.Cluster.Members(), replicas)
-		if !slices.ContainsFunc(surplus, func(m membership.Member) bool { return m.ID == p.Members.ID }) {
+		surplus := p.Set.Surplus(p.Members.Self.Cluster.Members(), replicas)
+		if !slices.ContainsFunc(surplus, func(m membership.Member) bool { return m.ID == p.Members.Self.ID }) {
 			return
 		}
 		if !p.Leaving.Swap(true) {
@@ -111,10 +111,10 @@ func (p *Pods) Leave(isStopping func() bool) {
 		err := p.dropEnded(ctx, surplus)
 		switch {
 		case err != nil:
-		case surplus[0].ID != p.Members.ID:
+		case surplus[0].ID != p.Members.Self.ID:
 			err = fmt.Errorf("%s has to leave first", surplus[0].Name)
 		default:
-			err = p.Members.Drop(ctx, p.Members.ID)
+			err = p.Members.Drop(ctx, p.Members.Self.ID)
 		}
 		if err == nil {
 			return
@@ -147,10 +147,7 @@ func (p *Pods) WarnOfPasswords(required bool) {
 	}
 }
 
-// WantedVoters returns a function for the number of voters that the StatefulSet requires, or nil without --join-statefulset.
-func (p *Pods) WantedVoters() func() int {
-	if p.Set == nil {
-		return nil
-	}
-	return func() int { return p.Set.Voters(p.Members.Cluster.Members()) }
+// WantedVoters returns the number of voters that the StatefulSet requires. p.Set must not be nil.
+func (p *Pods) WantedVoters() int {
+	return p.Set.Voters(p.Members.Self.Cluster.Members())
 }

@@ -19,7 +19,7 @@ import (
 // backUpInPause begins the backup of a request whose run a pause has refused. Nothing keeps the request, so the client
 // has to repeat it after schedule.ErrBusy.
 func (s Service) backUpInPause(ctx context.Context, r *upkeeppb.RunRequest) (*upkeeppb.RunResponse, error) {
-	in := s.Gather(ctx)
+	in := s.Executor.Gather(ctx)
 	if in.State.Open != nil {
 		return nil, schedule.ErrBusy
 	}
@@ -29,8 +29,8 @@ func (s Service) backUpInPause(ctx context.Context, r *upkeeppb.RunRequest) (*up
 		return nil, status.Error(codes.FailedPrecondition, "cannot take a backup: "+reason)
 	}
 	command := step.Begin(in, 0)
-	command.Time = s.View.Now().UnixNano()
-	value, err := s.Schedule.Propose(ctx, command)
+	command.Time = s.Executor.View.Now().UnixNano()
+	value, err := s.Executor.Schedule.Propose(ctx, command)
 	if errors.Is(err, schedule.ErrStale) {
 		return nil, schedule.ErrBusy
 	}
@@ -46,14 +46,14 @@ func (s Service) backUpInPause(ctx context.Context, r *upkeeppb.RunRequest) (*up
 
 // followTask is Follow for a task without a run.
 func (s Service) followTask(ctx context.Context, task uint64, send func(*upkeeppb.FollowResponse) error) error {
-	if err := s.Node.LinearizableRead(ctx); err != nil { // the task may have begun through another member
+	if err := s.Self.Node.LinearizableRead(ctx); err != nil { // the task may have begun through another member
 		return err
 	}
 	var after, reports uint64
 	for {
-		changed := s.Schedule.Changed()
-		open := s.Schedule.Now().Open
-		for _, e := range s.Schedule.Events(after) {
+		changed := s.Executor.Schedule.Changed()
+		open := s.Executor.Schedule.Now().Open
+		for _, e := range s.Executor.Schedule.Events(after) {
 			after = e.Sequence
 			if e.Task != task {
 				continue
@@ -74,7 +74,7 @@ func (s Service) followTask(ctx context.Context, task uint64, send func(*upkeepp
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-s.Stopping:
+		case <-s.Self.Stopping:
 			return raftnode.ErrStopped
 		case <-changed:
 		}

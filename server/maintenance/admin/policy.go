@@ -18,25 +18,25 @@ import (
 // apply again.
 func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*upkeeppb.SetPolicyResponse, error) {
 	// Catch up first, so that resp.Before contains the current policy.
-	if err := s.Node.LinearizableRead(ctx); err != nil {
+	if err := s.Self.Node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}
 	policy := s.withMembers(r.Policy)
-	resp := &upkeeppb.SetPolicyResponse{Policy: maintenance.WithFlags(policy, s.View.Flags()), Source: "flags"}
+	resp := &upkeeppb.SetPolicyResponse{Policy: maintenance.WithFlags(policy, s.Executor.View.Flags()), Source: "flags"}
 	resp.Before, _ = s.policy()
 	summary := "the flags apply again"
 	var members []*schedulepb.Figures
 	changesRoom := room.FlagsFor(resp.Before) != room.FlagsFor(resp.Policy)
 	if r.Policy != nil || changesRoom {
-		members = s.View.Figures(ctx)
+		members = s.Executor.View.Figures(ctx)
 	}
 	if r.Policy != nil {
 		err := s.checkVoters(r.Policy.Members)
 		if err != nil {
 			return nil, err
 		}
-		if maintenance.FollowsFlags(policy.Backup) && !maintenance.FollowsFlags(s.Schedule.Now().Policy.GetBackup()) {
-			return nil, bad("%s", s.Backups.CheckDestination("")) // only a restore may leave it to the flags
+		if maintenance.FollowsFlags(policy.Backup) && !maintenance.FollowsFlags(s.Executor.Schedule.Now().Policy.GetBackup()) {
+			return nil, bad("%s", s.Executor.Backups.CheckDestination("")) // only a restore may leave it to the flags
 		}
 		if resp.Trials, err = s.tryPolicy(resp.Policy, members); err != nil {
 			return nil, err
@@ -46,7 +46,7 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		}
 		resp.Source, summary = "set", policySummary(resp.Policy)
 	}
-	_, err := s.Schedule.Propose(ctx, &schedulepb.Command{Time: s.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
+	_, err := s.Executor.Schedule.Propose(ctx, &schedulepb.Command{Time: s.Executor.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
 		SetPolicy: &schedulepb.SetPolicy{Policy: policy, Summary: summary},
 	}})
 	if err != nil {
@@ -54,7 +54,7 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	}
 	resp.Remarks = endedProtections(resp.Before, resp.Policy, r.Policy == nil)
 	if changesRoom {
-		in := maintenance.Input(s.View, s.Schedule.Now(), members)
+		in := maintenance.Input(s.Executor.View, s.Executor.Schedule.Now(), members)
 		resp.Remarks = append(resp.Remarks, roomRemarks(resp.Before, in)...)
 	}
 	return resp, nil
@@ -62,10 +62,10 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 
 // withMembers adds the part about members that the leader would add to a policy in the next moment.
 func (s Service) withMembers(p *schedulepb.Policy) *schedulepb.Policy {
-	if p.GetMembers() != nil || s.DefaultMembers == nil {
+	if p.GetMembers() != nil {
 		return p
 	}
-	members := s.DefaultMembers()
+	members := s.Executor.FoundersPolicy()
 	if members == nil {
 		return p
 	}
@@ -76,7 +76,7 @@ func (s Service) withMembers(p *schedulepb.Policy) *schedulepb.Policy {
 
 // checkVoters returns an error if a new policy changes the number of voters, although a StatefulSet determines it.
 func (s Service) checkVoters(p *schedulepb.MembersPolicy) error {
-	fixed, before := s.View.Flags().GetMembers(), s.Schedule.Now().Policy.GetMembers()
+	fixed, before := s.Executor.View.Flags().GetMembers(), s.Executor.Schedule.Now().Policy.GetMembers()
 	if fixed == nil || p == nil || p.Voters == fixed.Voters || before != nil && p.Voters == before.Voters {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (s Service) tryPolicy(p *schedulepb.Policy, members []*schedulepb.Figures) 
 		return nil, bad("%s", faults[0].Policy)
 	}
 	if b := p.GetBackup(); b.GetEnabled() {
-		if err := s.Backups.CheckDestination(b.Destination); err != nil {
+		if err := s.Executor.Backups.CheckDestination(b.Destination); err != nil {
 			return nil, bad("%s", err)
 		}
 	}

@@ -27,7 +27,7 @@ type runWait struct {
 // event is not part of the history.
 func (s Service) explainWait(ctx context.Context, run uint64, w *runWait) *schedulepb.Event {
 	w.poll, w.interval = nil, min(2*w.interval, maxPollInterval)
-	in := s.Gather(ctx)
+	in := s.Executor.Gather(ctx)
 	in.Run = runOf(in.State, run)
 	if in.Run == nil || in.Run.State != schedulepb.Run_OPEN {
 		return nil

@@ -21,7 +21,7 @@ func (w *Worker) RestoreProblem() string { return w.outlook().Problem }
 func (w *Worker) DropAdvice() string { return w.outlook().DropAdvice(w.policy().GetDestination()) }
 
 func (w *Worker) outlook() (o backup.Outlook) {
-	detail := maintenance.BackupOutlook(w.cfg.Schedule.Now())
+	detail := maintenance.BackupOutlook(w.cfg.Self.Schedule.Now())
 	if w.policy().GetDestination() == "" || json.Unmarshal([]byte(detail), &o) != nil {
 		return backup.Outlook{}
 	}
@@ -46,7 +46,7 @@ func (w *Worker) survey(ctx context.Context, r *backup.Repository, branch string
 
 func (w *Worker) setOutlook(outcome *schedulepb.Outcome, outlook backup.Outlook) {
 	if outlook.Problem != "" && w.RestoreProblem() == "" {
-		w.cfg.Logger.Warn("found a problem that would block a restore", zap.String("problem", outlook.Problem))
+		w.cfg.Self.Logger.Warn("found a problem that would block a restore", zap.String("problem", outlook.Problem))
 	}
 	text, _ := json.Marshal(outlook) // cannot fail, because its times come from JSON
 	isOutlook := func(p *schedulepb.Parameter) bool { return p.Name == maintenance.DetailOutlook }

@@ -3,7 +3,7 @@
 //
 // As an example, m1 leads, and the database of m2 is half empty:
 //
-//	clusterView       on m1, collects the figures of all members: m2 has 1.0 GiB, of which 400 MiB are in use
+//	ClusterView       on m1, collects the figures of all members: m2 has 1.0 GiB, of which 400 MiB are in use
 //	coordinator       on m1, plans a defragmentation of m2 and opens the task in the replicated schedule
 //	agent             on m2, sees the task and calls the worker for its kind
 //	workers           on m2, defragment the database and report through the log

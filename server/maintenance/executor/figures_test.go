@@ -1,55 +1,60 @@
 package executor
 
 import (
-	"errors"
 	"strings"
+	"sync"
 	"testing"
 
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
-	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/cluster/health"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/tests/support/lone"
 )
 
-// interrupted is a node that does something else when it is asked for its status.
-type interrupted struct {
-	*testMember
-	meanwhile func()
-}
+// The figures tell the leader why it cannot maintain a member: the member does not answer, was never started, or lags.
+func TestWhyAMemberIsUnhealthy(t *testing.T) {
+	withMember(t, func(t *testing.T, m *lone.Member) {
+		const committed = 3 * caughtUpEntries
+		started := membership.Member{ID: 2, Name: "m2", ClientURLs: []string{"http://m2:2379"}}
+		for want, f := range map[string]*schedulepb.Figures{
+			"":              {Applied: committed - caughtUpEntries},
+			health.Lags:     {Applied: committed - caughtUpEntries - 1},
+			health.NoAnswer: AskFigures(t.Context(), m.Self.Transport, started),
 
-func (n interrupted) Status() raftnode.Status {
-	n.meanwhile()
-	return n.testMember.Status()
+			"was added and has not been started yet": AskFigures(t.Context(), m.Self.Transport, membership.Member{ID: 2}),
+		} {
+			completeFigures(f, started, m.Self.ID, committed)
+			if f.Member != 2 || f.Unhealthy != want || f.IsLeader {
+				t.Errorf("got %v, want a follower that is unhealthy with %q", f, want)
+			}
+		}
+	})
 }
 
 // With the new compacted revision and the old sizes, a follower would seem to have nothing to gain, and the leader
 // would be defragmented before it.
 func TestCompactionWhileFiguresAreRead(t *testing.T) {
-	m := newTestMember(t)
-	for range 100 {
-		m.put(t, "k", strings.Repeat("v", 10_000))
-	}
-	if err := m.state.Backend.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	own, rev := m.view(t).own, m.state.Store.Revision()
-	own.node = interrupted{m, func() {
-		value, err := m.Propose(t.Context(), &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
-		if err == nil {
-			<-value.(rpc.CompactResult).Done()
+	withMember(t, func(t *testing.T, m *lone.Member) {
+		for range 100 {
+			m.Put("k", strings.Repeat("v", 10_000))
 		}
-		if err := errors.Join(err, m.state.Backend.Flush(t.Context())); err != nil {
-			t.Fatal(err)
+		m.Flush()
+		me, whileMeasuring := m.Self, func() {}
+		me.Space = quota.NewDiskSpace(t.TempDir(), "", func(dir string) (int64, error) {
+			whileMeasuring()
+			return lone.AmpleDisk(dir)
+		}, me.Logger)
+		me.Space.Open(me.Backend, me.DiskNeeds, false)
+		whileMeasuring = sync.OnceFunc(m.Compact)
+		during, _, compacting := readDatabase(me, newView(me))
+		after, _, compactingAfter := readDatabase(me, newView(me))
+		if during.InUse <= after.InUse || compactingAfter {
+			t.Fatalf("the compaction did not run between the reads: %v, and then %v", during, after)
 		}
-	}}
-	during := own.read()
-	own.node = m
-	after := own.read()
-	if during.InUse <= after.InUse || maintenance.Compacting(after) {
-		t.Fatalf("the compaction did not run between the reads: %v, and then %v", during, after)
-	}
-	if during.CompactRevision != rev || !maintenance.Compacting(during) {
-		t.Errorf("the figures have the compacted revision %d, the earlier sizes, and the jobs %v",
-			during.CompactRevision, during.Jobs)
-	}
+		if during.CompactRevision != me.Store.Revision() || !compacting {
+			t.Errorf("the figures have the compacted revision %d and the earlier sizes, but compacting is %v",
+				during.CompactRevision, compacting)
+		}
+	})
 }

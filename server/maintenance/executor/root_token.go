@@ -7,6 +7,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
+	"github.com/upkeep-kv/upkeep/server/state/proposal"
 )
 
 // rootTokens creates tokens of the user root, which this member needs to call members that run etcd. This works without the password,
@@ -14,13 +15,13 @@ import (
 // hole: a member can propose any command anyway.
 type rootTokens struct {
 	auth *auth.Store
-	log  commands
+	log  proposal.Log
 	// last contains the newest simple token. A goroutine that checks or replaces the token first takes it out of the channel, so that only
 	// one goroutine at a time creates a token.
 	last chan string
 }
 
-func newRootTokens(users *auth.Store, log commands) *rootTokens {
+func newRootTokens(users *auth.Store, log proposal.Log) *rootTokens {
 	t := &rootTokens{auth: users, log: log, last: make(chan string, 1)}
 	t.last <- ""
 	return t

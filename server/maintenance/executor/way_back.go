@@ -13,9 +13,12 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/integrity"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
 const (
@@ -29,8 +32,10 @@ const (
 // wayBack gives up the database of this member when it is stuck, and can only return with the database of another one;
 // see maintenance.WayBack.
 type wayBack struct {
-	member    *Member
-	view      *clusterView
+	self      *self.Self
+	obstacles *lifetime.Obstacles
+	dir       boot.Dir
+	view      *ClusterView
 	histories histories
 	reason    atomic.Pointer[string] // for FullDisk.KeepsBecause; nil if there is none
 	// lacksQuorum is the result of the last look at the others. The status may see a quorum that this member does not,
@@ -40,14 +45,14 @@ type wayBack struct {
 
 // describe completes the figures of this member.
 func (w *wayBack) describe(f *schedulepb.Figures) {
-	d, of := f.FullDisk, w.member
+	d := f.FullDisk
 	if d == nil {
 		return
 	}
-	d.LeftBehind = of.Node.InService().Err() != nil
+	d.LeftBehind = w.self.Node.InService().Err() != nil
 	// etcd sends no images. A corrupt file is evidence, and a member of two clusters may have the only copy of one.
-	d.MayGiveUp = of.Config.Like != config.LikeEtcd && !w.view.PlainLog() && f.Damage == "" && !f.Corrupt &&
-		(of.Rival == nil || of.Rival() == nil)
+	d.MayGiveUp = w.self.Config.Like != config.LikeEtcd && !w.view.PlainLog() && f.Damage == "" && !f.Corrupt &&
+		w.obstacles.Rival() == nil
 	if reason := w.reason.Load(); reason != nil {
 		d.KeepsBecause = *reason
 	} else if w.lacksQuorum.Load() {
@@ -67,11 +72,12 @@ func (m *Executor) awaitWayBack(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
-			w.member.Logger.Warn("the disk is full, but this member keeps its database", zap.Error(err))
+			w.self.Logger.Warn("the disk is full, but this member keeps its database", zap.Error(err))
 			w.reason.Store(new(err.Error()))
 			interval = min(2*interval, longestWayBackInterval)
 		case held > 0:
-			w.member.GiveUp(held)
+			m.parts.Leadership.HandOver()
+			m.parts.Life.Fail(lifetime.NoRoomError{Held: held})
 			return
 		default:
 			w.reason.Store(nil)
@@ -87,7 +93,7 @@ func (w *wayBack) decide(ctx context.Context) (held uint64, err error) {
 	if len(compared) == 0 {
 		return 0, nil
 	}
-	if err := w.member.Dir.CheckFreesSpace(); err != nil {
+	if err := w.dir.CheckFreesSpace(); err != nil {
 		return 0, err
 	}
 	if err := w.compare(ctx, compared); err != nil {
@@ -108,12 +114,12 @@ func (w *wayBack) decide(ctx context.Context) (held uint64, err error) {
 
 // holders returns WayBack.Holders if the figures say that this member must give up its database, and otherwise nil.
 func (w *wayBack) holders(ctx context.Context) []*schedulepb.Figures {
-	if own := w.view.own.read(); !maintenance.IsStuck(own) || !own.FullDisk.MayGiveUp {
+	if own := w.view.figures.read(); !maintenance.IsStuck(own) || !own.FullDisk.MayGiveUp {
 		return nil // without asking the others
 	}
 	members := w.view.Figures(ctx)
 	for _, f := range members {
-		if f.Member != w.member.ID || !maintenance.IsStuck(f) {
+		if f.Member != w.self.ID || !maintenance.IsStuck(f) {
 			continue
 		}
 		way := maintenance.WayBackOf(f, members)

@@ -31,20 +31,20 @@ func (r *RoomMaker) defragment(ctx context.Context) {
 	var growth growthRate
 	var compaction awaitedCompaction
 	var last *schedulepb.Outcome
-	maxWait := maintenance.DefaultTiming(r.Config.ElectionTimeout).Lease
+	maxWait := maintenance.DefaultTiming(r.Self.Config.ElectionTimeout).Lease
 	for range r.polls(ctx, r.wakeDefrag) {
-		size := r.Limit.Size()
+		size := r.Self.Backend.QuotaBytes()
 		target := r.limits().Target()
 		write := r.wanted.Swap(0)
 		perSecond := growth.perSecond(size)
 		var v room.Verdict
 		var own room.Member
 		if target > 0 && !room.Idle(size+write, target) && len(r.Executor.Alarms()) == 0 {
-			own = r.Figures(r.State.Store.Account(ctx))
+			own = r.Figures(r.Self.Store.Account(ctx))
 			own.Write, own.Growth = write, perSecond
 			v = r.Decide(own)
 		}
-		compacted := r.State.Store.CompactRevision()
+		compacted := r.Self.Store.CompactRevision()
 		r.failed.Store(compaction.waited(v, compacted) >= maxWait)
 		if !v.Due.Defragment || r.uselessAfter(last) {
 			continue
@@ -70,9 +70,9 @@ func (r *RoomMaker) defragment(ctx context.Context) {
 }
 
 func (r *RoomMaker) uselessAfter(last *schedulepb.Outcome) bool {
-	a := r.State.Store.Parts()
+	a := r.Self.Store.Parts()
 	return room.UselessCopy(last, &schedulepb.Figures{
-		File: r.Limit.Size(), InUse: a.File - a.Free, CompactRevision: r.State.Store.CompactRevision(),
+		File: r.Self.Backend.QuotaBytes(), InUse: a.File - a.Free, CompactRevision: r.Self.Store.CompactRevision(),
 		Account: &schedulepb.Account{Data: a.Data, History: a.History},
 	})
 }
@@ -88,20 +88,20 @@ func (e copyError) Unwrap() error { return e.error }
 // takeTurn defragments this member as a task, unless another task is open. If the file is full, that task must not
 // delay it for long: a backup or a comparison is asked to give way, and the task of a silent member is ignored.
 func (r *RoomMaker) takeTurn(ctx context.Context, reason string, full bool) (*schedulepb.Outcome, error) {
-	s := r.State.Schedule.Now()
+	s := r.Self.Schedule.Now()
 	if s.Open == nil {
 		return r.asTask(ctx, reason)
 	}
 	if !full {
 		return nil, errOtherTask
 	}
-	if request := maintenance.RequestWay(s, r.ID); request != nil {
+	if request := maintenance.RequestWay(s, r.Self.ID); request != nil {
 		if err := r.Executor.Note(ctx, request); err != nil {
 			return nil, err
 		}
 	}
 	// A restore may still be applied, and then replaces the database.
-	if s.Open.Member == r.ID || s.Open.Kind == schedulepb.Kind_RESTORE {
+	if s.Open.Member == r.Self.ID || s.Open.Kind == schedulepb.Kind_RESTORE {
 		return nil, errOtherTask
 	}
 	silent := r.silentWorker(ctx, s.Open)
@@ -110,11 +110,11 @@ func (r *RoomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 	}
 	reason = fmt.Sprintf("defragmenting without a task, because task %d is open and %s %s; %s",
 		s.Open.Sequence, silent, health.NoAnswer, reason)
-	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.ID, Reason: reason}
+	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.Self.ID, Reason: reason}
 	if err := r.Executor.Note(ctx, event); err != nil {
 		return nil, err
 	}
-	r.Logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
+	r.Self.Logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
 	return r.work(ctx, nil, func(string, int64, int64) {})
 }
 
@@ -146,7 +146,7 @@ func (r *RoomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) str
 	members := r.Executor.Figures(ctx)
 	at := slices.IndexFunc(members, func(f *schedulepb.Figures) bool { return f.Member == open.Member })
 	busy := slices.ContainsFunc(members, func(f *schedulepb.Figures) bool { return f.Busy != "" })
-	if at < 0 || busy || r.State.Schedule.Now().Open.GetSequence() != open.Sequence {
+	if at < 0 || busy || r.Self.Schedule.Now().Open.GetSequence() != open.Sequence {
 		return ""
 	}
 	return maintenance.NameOf(members[at])
@@ -155,10 +155,10 @@ func (r *RoomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) str
 func (r *RoomMaker) work(
 	ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc,
 ) (*schedulepb.Outcome, error) {
-	if r.State.Schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
+	if r.Self.Schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
 		return nil, maintenance.ErrPaused
 	}
-	if r.State.Store.Compacting() {
+	if r.Self.Store.Compacting() {
 		report("waiting for the compaction", 0, 0)
 		if err := r.Executor.AwaitCompaction(ctx); err != nil {
 			return nil, err

@@ -13,8 +13,8 @@ import (
 // UntilExpired returns the time until a retention allows a compaction at a revision for which enough returns true.
 // enough must also do so for all later revisions. If no sample has such a revision, the next one is assumed to.
 func (r *RoomMaker) UntilExpired(retention time.Duration, enough func(rev int64) bool) time.Duration {
-	samples, now := r.State.Timeline.Ages().Dated(r.Executor.Now()), r.Executor.Now()
-	interval := autocompact.SampleInterval(r.Settings.Retention().Period)
+	samples, now := r.Self.Timeline.Ages().Dated(r.Executor.Now()), r.Executor.Now()
+	interval := autocompact.SampleInterval(r.Self.Settings.Retention().Period)
 	seconds := sort.Search(int((retention+interval)/time.Second), func(seconds int) bool {
 		s, ok := autocompact.Expired(samples, now, retention-time.Duration(seconds)*time.Second, interval)
 		return ok && enough(s.Revision)
@@ -25,15 +25,15 @@ func (r *RoomMaker) UntilExpired(retention time.Duration, enough func(rev int64)
 // FitsIn returns the time until so much history has expired that this member can recover from an alarm. It returns 0 if
 // waiting does not help.
 func (r *RoomMaker) FitsIn() time.Duration {
-	retention := r.Settings.Retention().Period
+	retention := r.Self.Settings.Retention().Period
 	if retention <= 0 {
 		return 0
 	}
-	if r.Enabled() && r.Space.Measure().Full() == nil {
-		retention = cmp.Or(r.Settings.MinRetention(), retention)
+	if r.Enabled() && r.Self.Space.Measure().Full() == nil {
+		retention = cmp.Or(r.Self.Settings.MinRetention(), retention)
 	}
 	enough := r.enoughToRecover()
-	if !enough(r.State.Store.Revision()) {
+	if !enough(r.Self.Store.Revision()) {
 		return 0
 	}
 	return max(time.Second, r.UntilExpired(retention, enough))
@@ -53,7 +53,7 @@ func (r *RoomMaker) EnoughRetentions() (retentions []int64) {
 
 // enoughToRecover returns a function that reports whether a recovery succeeds after a compaction at a revision.
 func (r *RoomMaker) enoughToRecover() func(rev int64) bool {
-	a := r.State.Store.Parts()
+	a := r.Self.Store.Parts()
 	own := r.Figures(a)
 	return func(rev int64) bool {
 		own.Packed[room.Compact] = a.Packed(rev)

@@ -28,10 +28,10 @@ const leastSampleBytes = 64 << 10
 //
 // All members have the same content, so the leader applies its own account to the smallest quota and disk.
 func (r *RoomMaker) trim(ctx context.Context) {
-	sampled := r.Pace.Written()
+	sampled := r.Self.Pace.Written()
 	for range r.polls(ctx, r.wakeTrim) {
-		keep := r.Settings.Retention()
-		if !r.Executor.IsLeader() || !keep.Enabled() || len(r.State.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
+		keep := r.Self.Settings.Retention()
+		if !r.Executor.IsLeader() || !keep.Enabled() || len(r.Self.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
 			continue
 		}
 		least := r.smallestLimits(ctx)
@@ -41,7 +41,7 @@ func (r *RoomMaker) trim(ctx context.Context) {
 		}
 		var err error
 		window := keep.Period
-		if written := r.Pace.Written(); window > 0 && written-sampled > max(room.TrimBytes(target), leastSampleBytes) {
+		if written := r.Self.Pace.Written(); window > 0 && written-sampled > max(room.TrimBytes(target), leastSampleBytes) {
 			_, expired, _ := r.Executor.Expired(r.Executor.Now(), window)
 			sampled = written
 			err = r.Executor.Sample(ctx, r.Executor.Now(), expired)
@@ -50,7 +50,7 @@ func (r *RoomMaker) trim(ctx context.Context) {
 			err = r.compact(ctx, keep, least)
 		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, context.Canceled) {
-			r.Logger.Warn("failed to compact near the quota; retrying", zap.Error(err))
+			r.Self.Logger.Warn("failed to compact near the quota; retrying", zap.Error(err))
 		}
 	}
 }
@@ -69,7 +69,7 @@ func (r *RoomMaker) smallestLimits(ctx context.Context) room.Member {
 	for _, f := range r.Executor.LastFigures(ctx) {
 		other := room.Member{File: f.File, Needs: room.NeedsOf(f)}
 		other.SetDisk(room.FreeOf(f), nil)
-		lower(&least.Quota, room.QuotaUnder(r.Settings.Policy(), f))
+		lower(&least.Quota, room.QuotaUnder(r.Self.Settings.Policy(), f))
 		lower(&least.Disk, other.Disk)
 	}
 	return least
@@ -77,13 +77,13 @@ func (r *RoomMaker) smallestLimits(ctx context.Context) room.Member {
 
 // compact compacts the history if that is due for a member with the given limits.
 func (r *RoomMaker) compact(ctx context.Context, keep autocompact.Retention, least room.Member) error {
-	compacted, rev := r.State.Store.CompactRevision(), r.Executor.Compactable()
-	shortest := r.expired(r.Settings.MinRetention(), 0)
-	inUse := r.State.Backend.Sizes().Live()
+	compacted, rev := r.Self.Store.CompactRevision(), r.Executor.Compactable()
+	shortest := r.expired(r.Self.Settings.MinRetention(), 0)
+	inUse := r.Self.Backend.Sizes().Live()
 	if max(rev, shortest) <= compacted || room.Idle(inUse, least.Target()) {
 		return nil
 	}
-	a := r.State.Store.Account(ctx)
+	a := r.Self.Store.Account(ctx)
 	m := r.Figures(a)
 	m.Quota, m.Disk, m.File = least.Quota, least.Disk, inUse
 	switch due := r.Decide(m).Due; {
@@ -101,7 +101,7 @@ func (r *RoomMaker) compact(ctx context.Context, keep autocompact.Retention, lea
 // oldestSufficient returns the oldest sample after a revision at which a compaction frees enough, but no later one than
 // shortest. ok is false if the samples have changed meanwhile.
 func (r *RoomMaker) oldestSufficient(a mvcc.Account, after, shortest, quota int64) (_ autocompact.Sample, ok bool) {
-	samples := slices.DeleteFunc(r.State.Timeline.Ages().Dated(r.Executor.Now()), func(s autocompact.Sample) bool {
+	samples := slices.DeleteFunc(r.Self.Timeline.Ages().Dated(r.Executor.Now()), func(s autocompact.Sample) bool {
 		return s.Revision <= after || s.Revision > shortest
 	})
 	if len(samples) == 0 {
@@ -121,13 +121,13 @@ func (r *RoomMaker) shorten(ctx context.Context, keep autocompact.Retention, at 
 // ShortenedRetention returns a warning if a compaction has taken history that would still be in the window, and ""
 // otherwise.
 func (r *RoomMaker) ShortenedRetention() string {
-	if r.Settings.MinRetention() <= 0 {
+	if r.Self.Settings.MinRetention() <= 0 {
 		return ""
 	}
-	for _, e := range slices.Backward(r.State.Schedule.Events(0)) {
+	for _, e := range slices.Backward(r.Self.Schedule.Events(0)) {
 		age := r.Executor.Now().Sub(time.Unix(0, e.Time))
 		shortened := e.Kind == schedulepb.Kind_COMPACT && strings.HasSuffix(e.Reason, phrases.ShortenedRetention)
-		if shortened && age < r.Settings.Retention().Period {
+		if shortened && age < r.Self.Settings.Retention().Period {
 			return fmt.Sprintf("the retention was shortened %v ago: %s; to keep all of it, set a larger "+
 				"--quota with %s", max(0, age).Round(time.Second), e.Reason, cmdline.Ctl("maintenance policy set"))
 		}
@@ -141,9 +141,9 @@ func (r *RoomMaker) expired(retention, within time.Duration) int64 {
 	if retention <= 0 {
 		return 0
 	}
-	interval := autocompact.SampleInterval(r.Settings.Retention().Period)
+	interval := autocompact.SampleInterval(r.Self.Settings.Retention().Period)
 	now := r.Executor.Now()
-	s, _ := autocompact.Expired(r.State.Timeline.Ages().Dated(now), now, retention-within, interval)
+	s, _ := autocompact.Expired(r.Self.Timeline.Ages().Dated(now), now, retention-within, interval)
 	return s.Revision
 }
 

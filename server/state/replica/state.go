@@ -17,7 +17,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/reserve"
-	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
@@ -74,9 +73,6 @@ func NewChanges() Changes {
 		Corrupt: make(chan struct{}, 1),
 	}
 }
-
-// Signal sends a signal to a channel without blocking.
-func Signal(to chan<- struct{}) { routine.Signal(to) }
 
 // Config contains the settings for the parts of a State.
 type Config struct {

@@ -1,4 +1,4 @@
-package observers
+package lifetime
 
 import (
 	"sync"
@@ -8,8 +8,8 @@ import (
 // syncMemory is the time after which a sync no longer says anything about the disk.
 const syncMemory = time.Minute
 
-// recentSyncs remembers the last two syncs of the log. It is safe for concurrent use.
-type recentSyncs struct {
+// LogSyncs remembers the last two syncs of the log. It is safe for concurrent use.
+type LogSyncs struct {
 	mu struct {
 		sync.Mutex
 		last, previous time.Duration
@@ -17,17 +17,17 @@ type recentSyncs struct {
 	}
 }
 
-func (s *recentSyncs) add(took time.Duration, ended time.Time) {
+// Add records a sync.
+func (s *LogSyncs) Add(took time.Duration, ended time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.previous, s.mu.last = s.mu.last, took
 	s.mu.ended = ended
 }
 
-// LogSync returns the shorter one of the last two syncs of the log, so that a single delay does not count. It returns 0
+// Recent returns the shorter one of the last two syncs of the log, so that a single delay does not count. It returns 0
 // if there was no recent sync.
-func (o *Set) LogSync() time.Duration {
-	s := &o.syncs
+func (s *LogSyncs) Recent() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.mu.ended) > syncMemory {

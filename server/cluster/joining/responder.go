@@ -30,8 +30,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 )
 
-// MemberConfig contains the settings of a Member. All fields are required.
-type MemberConfig struct {
+// ResponderConfig contains the settings of a Responder. All fields are required.
+type ResponderConfig struct {
 	ID, ClusterID uint64
 	Settings      *config.Config // with the URLs and the name of the member
 	Founding      FoundingState  // from the data directory
@@ -68,9 +68,9 @@ type MemberConfig struct {
 	ChangeRecord func(func(*lineage.Record)) error
 }
 
-// Member answers the questions of other machines for a member of a cluster. It also keeps the addresses of the members up to date.
-type Member struct {
-	MemberConfig
+// Responder answers the questions of other machines for a member of a cluster. It also keeps the addresses of the members up to date.
+type Responder struct {
+	ResponderConfig
 	run     string // random ID of this process
 	asker   Asker
 	refused recent // machines that were not added to the cluster
@@ -93,26 +93,26 @@ type Member struct {
 	}
 }
 
-// NewMember returns a Member.
-func NewMember(c MemberConfig) *Member {
-	m := &Member{MemberConfig: c, run: rand.Text(), asker: Asker{Transport: c.Transport, Secret: c.Secret}}
+// NewResponder returns a Responder.
+func NewResponder(c ResponderConfig) *Responder {
+	m := &Responder{ResponderConfig: c, run: rand.Text(), asker: Asker{Transport: c.Transport, Secret: c.Secret}}
 	m.mu.peerURLs, m.mu.claimed = c.Settings.PeerURLs(), map[uint64][]string{}
 	m.ancestry.Store(&m.Record.Ancestry)
 	return m
 }
 
 // Service returns the service for other machines.
-func (m *Member) Service() *Service {
+func (m *Responder) Service() *Service {
 	return &Service{Secret: m.Secret, Answer: m.answer, Proved: m.Guard.Proved, Logger: m.Logger}
 }
 
-func (m *Member) describe() *peerpb.JoiningMachine {
+func (m *Responder) describe() *peerpb.JoiningMachine {
 	list, _ := m.Settings.Machines() // none if the list cannot be read
 	reaches, revision, ancestry := m.LogReaches(), m.Revision(), m.ancestry.Load()
 	return &peerpb.JoiningMachine{
 		Run: m.run, Name: m.Settings.Name, PeerUrls: m.peerURLs(),
 		ClusterId: m.ClusterID, Lineage: m.Lineage(), MemberId: m.ID,
-		HasLeader: m.HasLeader(), List: list, Thorough: true, Starting: !m.IsReady(),
+		HasLeader: m.HasLeader(), List: list, Starting: !m.IsReady(),
 		Revision: revision, LogTerm: reaches.Term, LogIndex: reaches.Index,
 		Ancestors: ancestry.Ancestors, Survivors: ancestry.Survivors, Survivor: ancestry.Survivor,
 		Former: m.former(), Restored: m.Record.Restored,
@@ -121,7 +121,7 @@ func (m *Member) describe() *peerpb.JoiningMachine {
 
 // peerURLs returns the URLs at which others reach this member. A member with data needs no
 // --initial-advertise-peer-urls, so the default of this flag yields to the member list.
-func (m *Member) peerURLs() []string {
+func (m *Responder) peerURLs() []string {
 	m.mu.Lock()
 	urls := m.mu.peerURLs
 	m.mu.Unlock()
@@ -133,7 +133,7 @@ func (m *Member) peerURLs() []string {
 }
 
 // isSameCluster reports whether an answer comes from this member's own cluster.
-func (m *Member) isSameCluster(a *peerpb.JoiningAnswer) bool {
+func (m *Responder) isSameCluster(a *peerpb.JoiningAnswer) bool {
 	return IsFrom(a, m.ClusterID, m.Lineage())
 }
 
@@ -143,7 +143,7 @@ func IsFrom(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
 		refusal.Of(a) != refusal.OtherLineage
 }
 
-func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
+func (m *Responder) answer(ctx context.Context, host string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
 	a := &peerpb.JoiningAnswer{From: m.describe()}
 	if q.Verify && a.From.HasLeader {
 		verifying, cancel := context.WithTimeout(ctx, verifyTimeout)
@@ -192,7 +192,7 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 
 // introduce returns the members with all URLs at which they may be. Two members that are not in --join, and have both moved, can find each other
 // only through a third one.
-func (m *Member) introduce(caller *peerpb.JoiningMachine) (out []*pb.Member) {
+func (m *Responder) introduce(caller *peerpb.JoiningMachine) (out []*pb.Member) {
 	members := m.Cluster.Members()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,7 +208,7 @@ func (m *Member) introduce(caller *peerpb.JoiningMachine) (out []*pb.Member) {
 
 // awaits reports whether the machine with the given disk has founded this cluster, but has never started. It may then start as one of the
 // founders.
-func (m *Member) awaits(disk string) bool {
+func (m *Responder) awaits(disk string) bool {
 	if !m.Founding.Set.Has(disk) {
 		return false
 	}
@@ -233,7 +233,7 @@ var errNoConsent = errors.New("this cluster was not started with --join, and adm
 	"add` and start it without --join, or let the cluster admit machines with `upkeepctl maintenance policy set --voters N`")
 
 // unlisted returns the refusal for a machine that the cluster does not know.
-func (m *Member) unlisted(host string, peerURLs []string) error {
+func (m *Responder) unlisted(host string, peerURLs []string) error {
 	add := cmdline.Plain(cmdline.Ctl("member add new --learner --peer-urls", strings.Join(peerURLs, ",")))
 	if !m.Settings.Joins() {
 		return fmt.Errorf("%s is not a machine of this cluster: to admit it, run %s on a member", host, add)
@@ -248,7 +248,7 @@ func (m *Member) unlisted(host string, peerURLs []string) error {
 
 // admit adds a machine without data to the cluster. It first asks this machine back at its own address: otherwise, a firewall could keep
 // the other members from reaching it, or two machines could get the same ID.
-func (m *Member) admit(ctx context.Context, host string, from *peerpb.JoiningMachine, a *peerpb.JoiningAnswer) error {
+func (m *Responder) admit(ctx context.Context, host string, from *peerpb.JoiningMachine, a *peerpb.JoiningAnswer) error {
 	if !m.Settings.Joins() && !m.WantsVoters() {
 		return errNoConsent
 	}
@@ -299,7 +299,7 @@ const (
 // FollowAddresses keeps the addresses of the members up to date until ctx ends. Members may get new addresses while they are stopped or
 // running. If a member does not answer at its address in the member list, the machines in --join are asked who they are. This works without
 // a majority, so all members can move at once. When this member itself has moved, it corrects its entry in the member list.
-func (m *Member) FollowAddresses(ctx context.Context) {
+func (m *Responder) FollowAddresses(ctx context.Context) {
 	search := searchInterval
 	for {
 		pause := checkInterval
@@ -315,7 +315,7 @@ func (m *Member) FollowAddresses(ctx context.Context) {
 }
 
 // check returns true if this member and all others can be reached at their addresses in the member list.
-func (m *Member) check(ctx context.Context) bool {
+func (m *Responder) check(ctx context.Context) bool {
 	listed := m.Settings.PeerURLs()
 	if own, found := m.Cluster.Member(m.ID); found {
 		listed = own.PeerURLs
@@ -348,14 +348,14 @@ func (m *Member) check(ctx context.Context) bool {
 	return others
 }
 
-func (m *Member) reachesOthers() bool {
+func (m *Responder) reachesOthers() bool {
 	return !slices.ContainsFunc(m.Cluster.Members(), func(one membership.Member) bool {
 		return one.ID != m.ID && m.Transport.ActiveSince(one.ID).IsZero()
 	})
 }
 
 // move corrects the addresses of this member in the member list.
-func (m *Member) move(ctx context.Context, before, peerURLs []string) bool {
+func (m *Responder) move(ctx context.Context, before, peerURLs []string) bool {
 	clientURLs := m.Settings.ClientURLs()
 	u, err := url.Parse(peerURLs[0])
 	if err != nil {
@@ -381,7 +381,7 @@ func (m *Member) move(ctx context.Context, before, peerURLs []string) bool {
 }
 
 // setPeerURLs returns true if the URLs have changed.
-func (m *Member) setPeerURLs(urls []string) bool {
+func (m *Responder) setPeerURLs(urls []string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if identity.Match(m.mu.peerURLs, urls) {
@@ -393,7 +393,7 @@ func (m *Member) setPeerURLs(urls []string) bool {
 }
 
 // isSelf reports whether this process answers at one of the URLs.
-func (m *Member) isSelf(ctx context.Context, urls []string) bool {
+func (m *Responder) isSelf(ctx context.Context, urls []string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool {
 		a := m.ask(ctx, u, false)
 		return a != nil && a.From.Run == m.run
@@ -401,7 +401,7 @@ func (m *Member) isSelf(ctx context.Context, urls []string) bool {
 }
 
 // ask returns nil if there is no answer.
-func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.JoiningAnswer {
+func (m *Responder) ask(ctx context.Context, to string, verify bool) *peerpb.JoiningAnswer {
 	expected, isPeer := m.peerAt(to)
 	if !isPeer && slices.Contains(m.Record.NeverCall, to) {
 		return nil
@@ -424,7 +424,7 @@ func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.Joinin
 }
 
 // askAll asks the URLs that are not in answers yet, all at the same time, and adds the results.
-func (m *Member) askAll(ctx context.Context, urls []string, verify bool, answers map[string]*peerpb.JoiningAnswer) {
+func (m *Responder) askAll(ctx context.Context, urls []string, verify bool, answers map[string]*peerpb.JoiningAnswer) {
 	urls = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(urls))), func(u string) bool { _, asked := answers[u]; return asked })
 	results := make([]*peerpb.JoiningAnswer, len(urls))
 	var asking sync.WaitGroup
@@ -438,7 +438,7 @@ func (m *Member) askAll(ctx context.Context, urls []string, verify bool, answers
 }
 
 // askEverybody asks all known addresses who answers there, and then the addresses that these members know. It returns the answers by URL.
-func (m *Member) askEverybody(ctx context.Context, verify bool) map[string]*peerpb.JoiningAnswer {
+func (m *Responder) askEverybody(ctx context.Context, verify bool) map[string]*peerpb.JoiningAnswer {
 	urls := m.Successors().URLs()
 	if _, isListed := m.Cluster.Member(m.ID); !isListed { // its member list is older than its admission
 		urls = append(urls, m.Founding.Contacts...)
@@ -468,7 +468,7 @@ func (m *Member) askEverybody(ctx context.Context, verify bool) map[string]*peer
 }
 
 // search tells the transport where the other members are. It returns the URL at which this member reaches itself, or nil if it finds none.
-func (m *Member) search(ctx context.Context, listed []string) (own []string) {
+func (m *Responder) search(ctx context.Context, listed []string) (own []string) {
 	answers := m.askEverybody(ctx, false)
 	host := ""
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
@@ -497,6 +497,6 @@ func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 	return nil
 }
 
-func (m *Member) urlOf(machine string) string {
+func (m *Responder) urlOf(machine string) string {
 	return (&url.URL{Scheme: m.Settings.PeerScheme(), Host: machine}).String()
 }
