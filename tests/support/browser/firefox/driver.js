@@ -24,6 +24,7 @@ const browser = await launch({
 });
 const page = await browser.newPage();
 page.setDefaultTimeout(0); // protocol.go has the timeout
+await page.setCacheEnabled(false); // otherwise Firefox keeps a style sheet that a test has removed
 page.on("pageerror", (error) => report({ error: `exception in the page: ${error}` }));
 page.on("console", (message) => {
   const error = `error in the console of the page: ${message.text()}`;
