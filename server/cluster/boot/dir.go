@@ -182,10 +182,18 @@ func (e *RemovedError) Error() string {
 		"because the member has been permanently removed from the cluster. %s", e.Reason(), e.dir.Root, e.dir.Salvage())
 }
 
-// Salvage returns the advice for a directory from which no member can start, although its database is intact.
+// Salvage returns the advice for a directory from which no member can start, although its database is intact. A member
+// that has given up its database may have none.
 func (d Dir) Salvage() string {
+	database := d.DB
+	if d.HasGivenUp() {
+		if d.hasEmptiedGivenUp() {
+			return "If nothing else is left of the cluster, restore a backup, because this member has no database"
+		}
+		database = d.givenUp()
+	}
 	return "If nothing else is left of the cluster, make a new one from this data with " +
-		cmdline.Ctl("snapshot restore", d.DB, "--skip-hash-check", "--data-dir", "NEW")
+		cmdline.Ctl("snapshot restore", database, "--skip-hash-check", "--data-dir", "NEW")
 }
 
 // Removed returns the error for the directory of a member that was removed from its cluster.

@@ -464,6 +464,58 @@ func TestReturnWaitsForACopyThatSharesBlocks(t *testing.T) {
 	})
 }
 
+// A member that is removed during its return gets advice only about files that it has.
+func TestMemberIsRemovedDuringItsReturn(t *testing.T) {
+	for _, isEmptied := range []bool{false, true} {
+		t.Run(fmt.Sprint("emptied=", isEmptied), func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				s := startStuck(t)
+				want := "snapshot restore " + s.givenUp()
+				if isEmptied {
+					want = ""
+					s.holdTransfer()
+					s.stuck.Kill()
+					s.c.NarrowLink(s.stuck, 0)
+				} else {
+					s.stuck.Kill()
+					if err := os.Rename(s.stuck.DatabaseFile(), s.givenUp()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if _, err := s.leader.Client().MemberRemove(t.Context(), s.id); err != nil {
+					t.Fatal(err)
+				}
+				s.stuck.Run()
+				s.c.Wait("the end of the member", func() bool { return s.stuck.Ended() != nil })
+				text := s.stuck.Ended().Error()
+				advice := regexp.MustCompile(`snapshot restore \S+`).FindString(text)
+				if !strings.Contains(text, "was removed from its cluster") || advice != want {
+					t.Errorf("the advice is not %q: %s", want, text)
+				}
+				s.stuck.Wipe() // the checks at the end need a database, or no directory
+			})
+		})
+	}
+}
+
+// With --join, a member that is removed during its return joins anew.
+func TestJoinedMemberIsRemovedDuringItsReturn(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startStuck(t, cluster.Joined())
+		s.holdTransfer()
+		s.stuck.Kill()
+		s.c.NarrowLink(s.stuck, 0)
+		if _, err := s.leader.Client().MemberRemove(t.Context(), s.id); err != nil {
+			t.Fatal(err)
+		}
+		s.stuck.SizeDisk(0)
+		s.stuck.Run()
+		s.c.WaitFor(10*time.Minute, "the new member", s.isBack)
+		s.id = s.stuck.Server().ID()
+		s.checkReturn()
+	})
+}
+
 // The copy takes most of the disk, so the state of the leader does not fit beside it either. The leader must learn that
 // the member no longer needs that state, or the member would give up one copy after the other.
 func TestMemberReturnsWithACopyThatTakesMostOfItsDisk(t *testing.T) {
