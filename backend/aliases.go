@@ -27,6 +27,9 @@ type Prefetcher = boltfile.Prefetcher
 // Provenance says who has last written a file.
 type Provenance = trust.Provenance
 
+// Sealed is the Provenance of a file that has not changed since a clean stop.
+const Sealed = trust.Sealed
+
 const (
 	// Foreign means that another program has committed since a clean stop. It may have rewritten anything.
 	Foreign = trust.Foreign

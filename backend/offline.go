@@ -34,6 +34,9 @@ func OpenSealed(ctx context.Context, path string) (*File, error) {
 	return trust.OpenSealed(ctx, path)
 }
 
+// SealPath returns the path of the seal of the database at path.
+func SealPath(path string) string { return trust.SealPath(path) }
+
 // RemoveSeal makes the next start treat the file at path as after a crash. It also forgets that the file is damaged.
 func RemoveSeal(path string) error {
 	return trust.RemoveSeal(path)

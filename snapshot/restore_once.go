@@ -18,7 +18,7 @@ func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error)
 		// which only its lock shows.
 		err = p.planSnapshot(ctx)
 	default:
-		if err = checkFormat(options.SnapshotPath); err == nil {
+		if err = CheckFormat(options.SnapshotPath); err == nil {
 			return p.runUnchecked(ctx)
 		}
 	}

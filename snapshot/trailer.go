@@ -39,7 +39,7 @@ func hasTrailer(size int64) bool { return size%sectorBytes == sha256.Size }
 // Verify reads a snapshot file and compares it with its trailer. Errors include ErrMissingHash, ErrHashMismatch, and
 // ErrNotDatabase for a file that has another format or is incomplete.
 func Verify(ctx context.Context, path string) error {
-	if err := checkFormat(path); err != nil {
+	if err := CheckFormat(path); err != nil {
 		return err
 	}
 	f, err := vfs.OS{}.Open(path)
@@ -76,8 +76,8 @@ func AppendTrailer(ctx context.Context, path string) (err error) {
 	return f.Sync()
 }
 
-// checkFormat returns an error unless the start and the size of a file are those of a snapshot.
-func checkFormat(path string) error {
+// CheckFormat returns an error unless the start and the size of a file are those of a snapshot.
+func CheckFormat(path string) error {
 	f, err := vfs.OS{}.Open(path)
 	if err != nil {
 		return err
