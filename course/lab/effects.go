@@ -27,7 +27,7 @@ var effects = []struct {
 		`(get|watch|endpoint|version|help|inspect|diff|lease timetolive|snapshot (save|status)|auth status|` +
 		`maintenance (status|plan|history)|(user|role) get|(alarm|lease|member|user|role) list)) | --help= `)},
 	{passes, regexp.MustCompile(`^(wait|advance|upkeepctl lease keep-alive) `)},
-	{writesKeys, regexp.MustCompile(`^(write|upkeepctl (put|del|txn|undo)) `)},
+	{writesKeys, regexp.MustCompile(`^(write|upkeepctl (put|del|txn|undo|import)) `)},
 }
 
 // activeTools are the tools of the shell that send requests, run other commands, or can remove a member's files.

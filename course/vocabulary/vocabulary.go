@@ -12,10 +12,10 @@ import (
 	"github.com/upkeep-kv/upkeep/harness/verbs"
 )
 
-// Client lists the commands that only upkeepctl has.
+// Client lists the commands that only upkeepctl has. It lacks export, which is also a command of the shell.
 var Client = strings.Fields("adopt auth backup compaction completion del diff downgrade elect endpoint get hashkv " +
-	"inspect lease limit lock maintenance make-mirror member migrate move-leader options put role txn undo user " +
-	"version watch")
+	"import inspect lease limit lock maintenance make-mirror member migrate move-leader options put role txn undo " +
+	"user version watch")
 
 // Shared maps the commands of both the cluster and upkeepctl to the subcommands that only upkeepctl has.
 var Shared = map[string][]string{

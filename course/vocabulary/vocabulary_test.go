@@ -21,7 +21,7 @@ func TestListsMatchUpkeepctl(t *testing.T) {
 		isVerb := slices.ContainsFunc(verbs.Table, func(v verbs.Verb) bool { return v.Name == c.Name() })
 		if _, shared := Shared[c.Name()]; shared != isVerb {
 			t.Errorf("Shared is wrong about %s", c.Name())
-		} else if !shared && c.Name() != "help" {
+		} else if !shared && c.Name() != "help" && c.Name() != "export" {
 			own = append(own, c.Name())
 		}
 		if slices.Contains([]string{"put", "get", "del"}, c.Name()) {

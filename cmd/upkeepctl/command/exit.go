@@ -23,7 +23,7 @@ const (
 const (
 	exitDifferent = 1 // diff has found a difference
 	exitTrouble   = 2 // diff has failed, for whatever reason
-	exitSkipped   = 6 // undo has completed, but has skipped keys
+	exitSkipped   = 6 // undo, export or import has completed, but has skipped keys
 )
 
 // exitsLikeDiff is the annotation of a command whose errors all have the code exitTrouble.

@@ -3,17 +3,17 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/source"
 )
 
 // stopped contains the flags for inspecting files instead of a running member. They apply if --data-dir is given.
@@ -24,7 +24,7 @@ type stopped struct {
 
 func (s *stopped) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.dataDir, "data-dir", "",
-		"inspect the data directory of a stopped member, a database file or a snapshot instead of a running member")
+		"inspect a data directory, a snapshot, a repository of backups or a text file instead of a running member")
 	lockTimeout(cmd, &s.lock)
 }
 
@@ -39,19 +39,6 @@ func (s *stopped) check(cmd *cobra.Command) error {
 		return badArgs("--timeout can only be used with --data-dir; for a running member, use --command-timeout")
 	}
 	return nil
-}
-
-// databaseIn returns the path of the database in a member's data directory. If path is a file, it returns path.
-func databaseIn(path string) (string, error) {
-	info, err := os.Stat(path)
-	if err != nil || !info.IsDir() {
-		return path, err
-	}
-	db := filepath.Join(path, "member", "snap", "db")
-	if _, err := os.Stat(db); err != nil {
-		return "", fmt.Errorf("%s is not the data directory of a member: %w", path, err)
-	}
-	return db, nil
 }
 
 // inspectPrinter reads the settings of a command that has not connected to a member, and returns its printer.
@@ -72,7 +59,7 @@ func show[Q, R any](
 	}
 	ctx, cancel := a.givenTimeout(cmd)
 	defer cancel()
-	resp, err := askFiles(ctx, s, func(files *inspect.Files) (R, error) { return read(files, ctx, r) })
+	resp, err := askFiles(ctx, a, s, func(files *inspect.Files) (R, error) { return read(files, ctx, r) })
 	if s, ok := status.FromError(err); ok && err != nil {
 		return errors.New(s.Message())
 	}
@@ -82,16 +69,17 @@ func show[Q, R any](
 	return write(out, resp)
 }
 
-func askFiles[R any](ctx context.Context, s *stopped, read func(*inspect.Files) (R, error)) (resp R, err error) {
-	path, err := databaseIn(s.dataDir)
+// askFiles shows a source as it is, because the reason for a look may be that it is corrupt.
+func askFiles[R any](ctx context.Context, a *app, s *stopped, read func(*inspect.Files) (R, error)) (resp R, err error) {
+	from, err := a.openSource(ctx, sourceRequest{name: s.dataDir, lock: s.lock, accept: source.Unchecked})
 	if err != nil {
 		return resp, err
 	}
-	path, remove, err := snapshot.Unpack(ctx, path)
+	defer from.Close()
+	path, err := from.Database(ctx)
 	if err != nil {
 		return resp, err
 	}
-	defer func() { err = plainJoin(err, remove()) }()
 	var files *inspect.Files
 	err = unlocked(ctx, s.lock.LockTimeout, func() (err error) {
 		files, err = inspect.OpenFiles(ctx, path)
@@ -101,7 +89,7 @@ func askFiles[R any](ctx context.Context, s *stopped, read func(*inspect.Files) 
 		return resp, err
 	}
 	defer func() { err = plainJoin(err, files.Close()) }()
-	if err := files.Identify(filepath.Join(s.dataDir, "member", "wal")); err != nil {
+	if err := files.Identify(datadir.WAL(s.dataDir)); err != nil {
 		return resp, err
 	}
 	return read(files)

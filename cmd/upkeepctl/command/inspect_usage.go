@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
+	"github.com/upkeep-kv/upkeep/snapshot/source"
 )
 
 func newInspectUsage(a *app) *cobra.Command {
@@ -80,8 +81,8 @@ func (a *app) usage(cmd *cobra.Command, s *stopped, r *inspectpb.UsageRequest) e
 	}
 	return inspectEither(a, cmd, s, r, live, files, func(p *printer.Inspect, resp *inspectpb.UsageResponse) error {
 		if len(r.Key) > 0 && resp.Total.GetWrites() == 0 {
-			_, err := databaseIn(string(r.Key))
-			return p.NoUsage(resp, r.Key, err == nil && s.dataDir == "")
+			isSource := source.KindOf(string(r.Key)) != source.Repository
+			return p.NoUsage(resp, r.Key, isSource && s.dataDir == "")
 		}
 		return p.Usage(resp, writers)
 	})

@@ -3,9 +3,11 @@ package command
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -21,6 +23,7 @@ type network struct {
 	host  *memnet.Host
 	port  int    // of the last listener
 	input string // the standard input of each command
+	cache string // the cache directory, or "" for a new one for each command
 	// local, if set, has a member that answers at the default endpoint.
 	local *cluster.Cluster
 }
@@ -58,6 +61,11 @@ func (n *network) run(line string, flags ...string) (code int, out, errOut strin
 	var printed, errors bytes.Buffer
 	a := newApp(strings.NewReader(n.input), &printed, &errors)
 	a.dial = n.dial
+	a.cacheDir = n.cache
+	if n.cache == "" {
+		a.cacheDir = filepath.Join(os.TempDir(), "upkeep-test-"+rand.Text())
+		defer os.RemoveAll(a.cacheDir)
+	}
 	code = a.run(n.t.Context(), append(strings.Fields(line), flags...))
 	return code, printed.String(), errors.String()
 }
