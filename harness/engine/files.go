@@ -18,6 +18,8 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/printable"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/snapshot/source"
 )
 
 // SnapshotFiles is the pattern of the names of the snapshots in Settings.DataDir. They remain if the program is killed.
@@ -107,20 +109,29 @@ func (f *files) list() string {
 	return strings.Join(names, "\n")
 }
 
-// load copies a user's file, which may be in the directory of a member, and makes it the snapshot with a name.
+// load copies a user's source, which may be in the directory of a member, and makes it the snapshot with a name.
 func (f *files) load(ctx context.Context, name, path string) error {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+	if info, err := os.Stat(path); err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 		return cmp.Or(err, errors.New("it is not a regular file"))
 	}
-	source, err := os.Open(path)
+	from, err := openSource(ctx, path, source.Complete, backup.OpenStore)
+	if errors.Is(err, snapshot.ErrMissingHash) && source.KindOf(path) == source.File {
+		return errors.New("it is not a complete snapshot; snapshot save FILE creates one")
+	}
 	if err != nil {
 		return err
 	}
-	defer source.Close()
-	if path, err = f.create(func(file *os.File) error { return copySnapshot(ctx, source, file) }); err == nil {
+	defer from.Close()
+	if path, err = from.Snapshot(ctx); err != nil {
+		return err
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	if path, err = f.create(func(file *os.File) error { return copySnapshot(ctx, in, file) }); err == nil {
 		f.snapshots[name] = path
-	} else if errors.Is(err, snapshot.ErrIncomplete) {
-		return errors.New("it is not a complete snapshot; snapshot save FILE creates one")
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func (o *options) attach(ctx context.Context, r *remote) error {
 	out := &quietOutput{out: screen, phase: showingAll}
 	fmt.Fprintf(out, "The cluster in %s runs in the background. Type help for the commands.\n"+
 		"quit or Ctrl-D leaves it running; to end it, run: %s\n", r.dir, commandFor(r.dir, "stop"))
-	return newPrompt(attached{r, out}, r.Virtual, out, screen).play(ctx)
+	return newPrompt(attached{r, out}, r.Virtual, r.dir, out, screen).play(ctx)
 }
 
 // attached is a promptCluster that another process runs. It asks again for each description, because the members

@@ -29,6 +29,9 @@ func needsShell(words []string) bool {
 // shellSyntax matches the syntax that makes a command of the cluster a line for the shell.
 var shellSyntax = regexp.MustCompile(`\$rev|[ =]["'$]|; | &| #|\\\s`)
 
+// exportsVariable matches the command export of the shell, but not that of upkeepctl.
+var exportsVariable = regexp.MustCompile(`^export\s+(\w+=|[A-Z_][A-Z\d_]*\b)`)
+
 // scriptFor returns the script for a line, unless the line is for the cluster or is no command at all.
 func scriptFor(line string) (script string, ok bool) {
 	typed := shell.FirstWord(line)
@@ -37,6 +40,8 @@ func scriptFor(line string) (script string, ok bool) {
 	commands, _, _ := shell.Outline(line) // after a syntax error, the first word decides
 	known := words(func(verbs.Verb) bool { return true })
 	switch {
+	case first == "export" && !exportsVariable.MatchString(lowered):
+		return "upkeepctl " + lowered, true
 	case needsShell(strings.Fields(lowered)), lab.IsVerb(first) && shellSyntax.MatchString(line):
 		return lowered, true
 	case slices.ContainsFunc(commands, needsShell): // a pipe, a loop, or several commands
@@ -91,9 +96,32 @@ func (p *prompt) runClient(ctx context.Context, c *shell.Call) error {
 	if words := vocabulary.Operands(c.Args); len(words) > 0 && selfReporting[words[0]] != "" {
 		defer p.out.omitReports(selfReporting[words[0]])()
 	}
+	c.Args = withSnapshotPaths(c.Args, p.dir)
 	program := p.client()
 	program.Patient = p.script
 	return program.Run(ctx, c)
+}
+
+// withSnapshotPaths replaces the names of the snapshots in dir with their files, where upkeepctl expects a source.
+func withSnapshotPaths(args []string, dir string) []string {
+	operands := vocabulary.Operands(args)
+	if len(operands) == 0 || !slices.Contains([]string{"diff", "export", "import", "undo", "inspect"}, operands[0]) {
+		return args
+	}
+	takesOperands := operands[0] != "undo" && operands[0] != "inspect"
+	args = slices.Clone(args)
+	for i := slices.Index(args, operands[0]) + 1; i < len(args); i++ {
+		flag, value, isJoined := strings.Cut(args[i], "=")
+		isOperand := !slices.Contains([]string{"--prefix", "--plan", "-w", "--write-out"}, args[i-1]) &&
+			strings.Trim(args[i], "0123456789") != "" // a number is a revision
+		switch {
+		case isJoined && (flag == "--from" || flag == "--data-dir"):
+			args[i] = flag + "=" + snapshotOrPath(dir, value)
+		case args[i-1] == "--from", args[i-1] == "--data-dir", isOperand && takesOperands:
+			args[i] = snapshotOrPath(dir, args[i])
+		}
+	}
+	return args
 }
 
 // selfReporting maps the commands of upkeepctl that print their effect to the same commands of the cluster.

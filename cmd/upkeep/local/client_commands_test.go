@@ -1,8 +1,34 @@
 package local
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/harness/engine"
 )
+
+func TestSourcesIncludeTheNamedSnapshots(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, engine.KeptDir), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"monday", "7"} {
+		if err := os.WriteFile(engine.KeptPath(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for line, want := range map[string]string{
+		"diff monday 7 --prefix monday": "diff FILE 7 --prefix monday", "undo 7 --from=monday": "undo 7 --from=FILE",
+		"inspect key monday --data-dir monday": "inspect key monday --data-dir FILE", "get monday": "get monday",
+	} {
+		got := strings.Join(withSnapshotPaths(strings.Fields(line), dir), " ")
+		if got != strings.ReplaceAll(want, "FILE", engine.KeptPath(dir, "monday")) {
+			t.Errorf("%q becomes %q, want %q", line, got, want)
+		}
+	}
+}
 
 func TestWhoGetsALine(t *testing.T) {
 	for _, line := range []string{
@@ -28,7 +54,7 @@ func TestWhoGetsALine(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"PUT K V": "put K V", "mem li": "upkeepctl mem li", "-w json get k": "upkeepctl -w json get k",
-		"gte k": "upkeepctl gte k",
+		"gte k": "upkeepctl gte k", "export": "upkeepctl export", "export --prefix=a": "upkeepctl export --prefix=a",
 	} {
 		if script, ok := scriptFor(line); !ok || script != want {
 			t.Errorf("%q becomes %q, %v, want %q", line, script, ok, want)

@@ -46,6 +46,7 @@ type promptCluster interface {
 type prompt struct {
 	cluster promptCluster
 	virtual bool
+	dir     string // of the cluster
 	out     *quietOutput
 	editor  *editor.Editor
 	// script is set if the lines come from a pipe or a file. Nobody may read the errors, so they make the run fail.
@@ -53,8 +54,8 @@ type prompt struct {
 	shell  *shell.Shell
 }
 
-func newPrompt(cluster promptCluster, virtual bool, out *quietOutput, screen *editor.Editor) *prompt {
-	p := &prompt{cluster: cluster, virtual: virtual, out: out, editor: screen, script: !isTerminal(os.Stdin)}
+func newPrompt(cluster promptCluster, virtual bool, dir string, out *quietOutput, screen *editor.Editor) *prompt {
+	p := &prompt{cluster: cluster, virtual: virtual, dir: dir, out: out, editor: screen, script: !isTerminal(os.Stdin)}
 	screen.Complete = client.Completer{Cluster: cluster, Program: p.client(), Commands: words(cluster.Supports)}.Complete
 	return p
 }

@@ -26,7 +26,7 @@ func (o *options) runInForeground(ctx context.Context) error {
 	o.atPrompt = screen.Edits()
 	out, color := o.quiet(screen), o.useColor(o.terminal)
 	return o.runForUser(ctx, out, color, func(ctx context.Context, i *instance, serves <-chan struct{}) error {
-		p := newPrompt(i, o.Virtual, out, screen)
+		p := newPrompt(i, o.Virtual, o.Dir, out, screen)
 		if p.script || o.Virtual {
 			select {
 			case <-serves:

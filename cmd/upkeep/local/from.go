@@ -17,7 +17,7 @@ import (
 
 // copySource copies the data that --from names into a temporary directory.
 func (w *workspace) copySource(ctx context.Context, environ []string, notes io.Writer) error {
-	w.resolveSnapshotName()
+	w.from = snapshotOrPath(w.clusterDir(), w.from)
 	if err := w.protectSource(environ); err != nil {
 		return err
 	}
@@ -33,16 +33,17 @@ func (w *workspace) copySource(ctx context.Context, environ []string, notes io.W
 	return nil
 }
 
-// resolveSnapshotName replaces a name in --from with the file that the command snapshot has saved. As for the command
-// restore, a file of this name takes precedence.
-func (o *options) resolveSnapshotName() {
-	if _, err := os.Stat(o.from); !errors.Is(err, fs.ErrNotExist) {
-		return
+// snapshotOrPath returns the file that the command snapshot has saved in dir under a name, or else the name. As for the
+// command restore, a file of this name takes precedence.
+func snapshotOrPath(dir, name string) string {
+	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+		return name
 	}
-	kept := engine.KeptPath(o.clusterDir(), o.from)
-	if _, err := os.Stat(kept); err == nil {
-		o.from = kept
+	kept := engine.KeptPath(dir, name)
+	if _, err := os.Stat(kept); err != nil {
+		return name
 	}
+	return kept
 }
 
 // restoreSource fills the directories of processes with the data of --from. The engine does this for virtual members.

@@ -151,9 +151,9 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("host 127.0.0.1", &o.Host, "IP address on which the members listen for clients. With 0.0.0.0, "+
 		"containers and other machines can reach them.")
 	f.Add("fresh", &o.fresh, "Delete the data of the last run and start a new cluster.")
-	f.Add("from", &o.from, "Start with a copy of the data in a snapshot file, a snapshot with this name, a restored "+
-		"data directory, or the newest backup of a repository. The source is only read. The reset command returns to "+
-		"these data.")
+	f.Add("from", &o.from, "Start with a copy of the data in a snapshot file, a snapshot with this name, a file of "+
+		"YAML or JSON, a data directory, or the newest backup of a repository. The source is only read. The reset "+
+		"command returns to these data.")
 	f.Add("etcd", o.addProgram, "Run etcd as one member, such as '2=/usr/bin/etcd'. The flag can be repeated. "+
 		"An empty value returns to Upkeep.")
 	f.Add("like", &o.Like, "With 'etcd', the members behave like etcd where it is harder on clients: a defragmentation blocks, a put can be "+

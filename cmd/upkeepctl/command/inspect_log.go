@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/datadir"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/server/state/inspect"
 )
@@ -69,8 +69,9 @@ func (s *stoppedLog) check(cmd *cobra.Command) error {
 
 // directory returns the paths of the files. The database may be missing, because the log can be shown without it.
 func (s *stoppedLog) directory() (inspect.Directory, error) {
-	snap := filepath.Join(s.dataDir, "member", "snap")
-	d := inspect.Directory{LogDir: filepath.Join(s.dataDir, "member", "wal"), SnapDir: snap, Database: filepath.Join(snap, "db")}
+	d := inspect.Directory{
+		LogDir: datadir.WAL(s.dataDir), SnapDir: datadir.Snap(s.dataDir), Database: datadir.Database(s.dataDir),
+	}
 	if s.walDir != "" {
 		d.LogDir = s.walDir
 	}

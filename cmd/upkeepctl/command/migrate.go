@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/upkeep-kv/upkeep/internal/datadir"
 	"github.com/upkeep-kv/upkeep/server/cluster/migration"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
@@ -41,7 +41,7 @@ A directory of version 3.8 must also be converted before Upkeep starts from it.`
 		if err != nil {
 			return fail(exitBadArgs, err)
 		}
-		if _, err := os.Stat(filepath.Join(options.DataDir, "member", "snap", "db")); err != nil {
+		if _, err := os.Stat(datadir.Database(options.DataDir)); err != nil {
 			return err
 		}
 		if major > 3 {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -28,12 +29,21 @@ func TestEachCommandAcceptsEachSource(t *testing.T) {
 		o.copiesMember("directory")
 		o.saves("keys.yaml", "a: good")
 		o.saves("keys.json", `{"a": "good"}`)
-		for _, name := range []string{"s.db", "s.zst", "directory", backups, "keys.yaml", "keys.json"} {
+		for i, name := range []string{"s.db", "s.zst", "directory", backups, "keys.yaml", "keys.json"} {
 			o.does("put a bad", "undo --prefix a --overwrite --from "+name, "diff "+name, "del a", "import "+name,
 				"diff "+name)
 			o.sees("export "+name, exitOK, "\na: good\n")
 			o.sees("inspect key a --data-dir "+name, exitOK, "good")
 			o.sees("inspect key a --prefix --data-dir "+name, exitOK, "REVISION")
+			o.does(fmt.Sprintf("restore --from %s --data-dir r%d", name, i), fmt.Sprint("diff r", i),
+				fmt.Sprintf("snapshot restore %s --data-dir s%d", name, i), fmt.Sprint("diff s", i), "put b 1")
+			_, _, asked := o.run("restore --online " + name)
+			_, hash, _ := strings.Cut(asked, "add --confirm ")
+			if hash == "" {
+				_, status, _ := o.run("snapshot status " + name)
+				hash, _, _ = strings.Cut(status, ",")
+			}
+			o.does("restore --online "+name+" --confirm "+hash, "diff "+name)
 		}
 	}, cluster.Configure(func(c *config.Config) { c.Upkeep.BackupTo = backups }))
 }
@@ -51,11 +61,14 @@ func TestDoubtfulSourcesStayOutOfTheCluster(t *testing.T) {
 		o.sees("export "+database, exitError, "is corrupt")
 		o.sees("undo 3 --from cut.db", exitError, "does not end with a hash")
 		o.sees("import cut.db", exitError, "does not end with a hash")
+		o.sees("snapshot restore corrupt --data-dir new", exitError, "is corrupt")
 		o.gets("diff 3", exitOK)
 
 		o.sees("export cut.db", exitOK, "1000-euros")
 		o.sees("inspect key price --data-dir corrupt", exitOK, "9000-euros")
 		o.does("snapshot restore cut.db --skip-hash-check --data-dir salvaged", "import salvaged")
+		o.c.Member(0).Kill()
+		o.sees("restore --data-dir new --from "+o.c.Member(0).DataDir(), exitError, "the WAL may have writes")
 	})
 }
 
