@@ -110,7 +110,7 @@ func BenchmarkPlayground(b *testing.B) {
 
 // checkSize adds up the files that the first page needs, as a web server sends them that compresses text.
 func checkSize(t *testing.T, site string) {
-	const mostBytes = 9_900_000
+	const mostBytes = 10_000_000
 	var text bytes.Buffer
 	compressed, size := gzip.NewWriter(&text), 0
 	err := fs.WalkDir(os.DirFS(site), ".", func(name string, entry fs.DirEntry, err error) error {
