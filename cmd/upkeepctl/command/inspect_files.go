@@ -70,7 +70,9 @@ func show[Q, R any](
 }
 
 // askFiles shows a source as it is, because the reason for a look may be that it is corrupt.
-func askFiles[R any](ctx context.Context, a *app, s *stopped, read func(*inspect.Files) (R, error)) (resp R, err error) {
+func askFiles[R any](
+	ctx context.Context, a *app, s *stopped, read func(*inspect.Files) (R, error),
+) (resp R, err error) {
 	from, err := a.openSource(ctx, sourceRequest{name: s.dataDir, lock: s.lock, accept: source.Unchecked})
 	if err != nil {
 		return resp, err
