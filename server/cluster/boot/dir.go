@@ -47,7 +47,7 @@ const DirMode = 0o700
 
 // NewDir returns the paths for a configuration. It does not access the disk.
 func NewDir(cfg *config.Config) Dir {
-	snap := filepath.Join(cfg.DataDir, "member", "snap")
+	snap := datadir.Snap(cfg.DataDir)
 	d := Dir{Root: cfg.DataDir, Snap: snap, DB: filepath.Join(snap, "db"), WAL: cfg.WALDir}
 	if d.WAL == "" {
 		d.WAL = d.defaultWAL()
@@ -55,7 +55,7 @@ func NewDir(cfg *config.Config) Dir {
 	return d
 }
 
-func (d Dir) defaultWAL() string { return filepath.Join(d.Root, "member", "wal") }
+func (d Dir) defaultWAL() string { return datadir.WAL(d.Root) }
 
 // transferred returns the path of a database that was received in a state transfer. index is its applied index.
 func (d Dir) transferred(index uint64) string {
@@ -63,7 +63,7 @@ func (d Dir) transferred(index uint64) string {
 }
 
 // IndexCheckpoint returns the path of the file with the index of keys. This file makes a start faster, but is not required.
-func (d Dir) IndexCheckpoint() string { return filepath.Join(d.Snap, "index.checkpoint") }
+func (d Dir) IndexCheckpoint() string { return filepath.Join(d.Snap, datadir.CheckpointName) }
 
 // Safety returns the directory for copies of the state before an online restore.
 func (d Dir) Safety() string { return filepath.Join(d.Root, "safety") }

@@ -14,8 +14,8 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/cluster/lineage"
-	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/snapshot/source"
 )
 
 // A member does not serve less than its backups prove that it had. backup.Repository.Exceeds decides whether they do,
@@ -89,7 +89,7 @@ func (s *Starter) findCluster(ctx context.Context) (found bool, err error) {
 // checkJoinedFounder returns an error if a member with --join must not bootstrap a cluster, because this would hide
 // that the backups must be restored.
 //
-// A snapshot file in --found-from takes their place, unless they are ahead of it by a whole bump. The flag may then
+// Another source in --found-from takes their place, unless they are ahead of it by a whole bump. The flag may then
 // remain from an earlier founding. Whether the file belongs to their history is left to the first backup.
 func (s *Starter) checkJoinedFounder(ctx context.Context) error {
 	to, from := s.Config.Upkeep.BackupTo, s.Config.FoundFrom
@@ -109,12 +109,12 @@ func (s *Starter) checkJoinedFounder(ctx context.Context) error {
 		return errUnchecked(to, err)
 	case !behind:
 		return nil
-	case !s.foundsFromFile():
+	case source.KindOf(from) == source.Repository:
 		return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster. To continue with its data, set "+
 			"--found-from %[1]s on all machines. A new cluster needs a location of its own", to)
 	}
 	file := backup.Holdings{Bump: s.Config.BumpRevision}
-	if file.Revision, err = snapshot.DataRevision(ctx, from); err != nil {
+	if file.Revision, err = s.sourceRevision(ctx); err != nil {
 		return fmt.Errorf("--found-from %s: %w", from, err)
 	}
 	if !file.Lacks(newest) {

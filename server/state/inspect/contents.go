@@ -104,7 +104,7 @@ func ContentsOf(ctx context.Context, dir string) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	owner, err := identityOf(filepath.Join(dir, "member", "wal"))
+	owner, err := identityOf(datadir.WAL(dir))
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (c *Contents) look(ctx context.Context, member uint64) error {
 }
 
 func (c *Contents) lookAtDatabase(ctx context.Context, member uint64) (string, error) {
-	files, err := OpenFiles(ctx, filepath.Join(c.Path, "member", "snap", "db"))
+	files, err := OpenFiles(ctx, datadir.Database(c.Path))
 	locked := &backend.LockedError{}
 	switch {
 	case errors.As(err, &locked) && locked.PID > 0:
@@ -183,7 +183,7 @@ func (c *Contents) lookAtDatabase(ctx context.Context, member uint64) (string, e
 }
 
 func (c *Contents) lookAtLog() (string, error) {
-	dir := filepath.Join(c.Path, "member", "wal")
+	dir := datadir.WAL(c.Path)
 	segments, err := wal.Files(vfs.OS{}, dir)
 	if err != nil || len(segments) == 0 {
 		return "", err
