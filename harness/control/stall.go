@@ -70,11 +70,13 @@ type heldBody struct {
 	name    string
 }
 
+// Read waits after it has read, because a stall usually begins while a read waits for the next event.
 func (b *heldBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
 	if err := b.streams.pass(b.ctx, b.name); err != nil {
 		return 0, err
 	}
-	return b.ReadCloser.Read(p)
+	return n, err
 }
 
 func (b *heldBody) Close() error {
