@@ -261,3 +261,21 @@ func TestStreamSurvivesLateRead(t *testing.T) {
 		t.Errorf("the stream delivered %q and ended with %v", text, err)
 	}
 }
+
+// busy is a cluster in virtual time while a command runs.
+type busy struct{ fakeCluster }
+
+func (busy) Members(ctx context.Context) ([]Member, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// TestBusy checks that the page is told to repeat its requests while a command runs.
+func TestBusy(t *testing.T) {
+	console := Config{Cluster: busy{}, Token: "right", Patience: time.Millisecond}.Handler()
+	for method, path := range map[string]string{"GET": "/cluster", "POST": "/members/1/v3/kv/put"} {
+		if w := ask(console, method, path, "", TokenHeader, "right"); w.Header().Get(BusyHeader) == "" {
+			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+		}
+	}
+}

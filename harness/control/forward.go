@@ -45,9 +45,8 @@ func (c Config) forward(held *streams) http.Handler {
 		Transport: &http.Transport{TLSClientConfig: c.TLS, DialContext: dial},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		members, err := c.Cluster.Members(r.Context())
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		members, ok := c.list(w, r)
+		if !ok {
 			return
 		}
 		for _, m := range members {

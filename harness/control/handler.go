@@ -63,6 +63,9 @@ type Config struct {
 	TLS *tls.Config
 	// Lab serves /lab and the paths below it; nil means that there is no lab.
 	Lab http.Handler
+	// Patience is how long a request waits for the list of members, before the page is told to send it again later. In
+	// virtual time, that list is not available while a command runs. 0 means no limit.
+	Patience time.Duration
 }
 
 // Handler returns the handler for the page and for everything that the page calls.
@@ -92,12 +95,33 @@ func (c Config) Handler() http.Handler {
 }
 
 func (c Config) members(w http.ResponseWriter, r *http.Request) {
-	members, err := c.Cluster.Members(r.Context())
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
+	if members, ok := c.list(w, r); ok {
+		answer(w, map[string]any{"members": members, "time": time.Now().UnixMilli()})
 	}
-	answer(w, map[string]any{"members": members, "time": time.Now().UnixMilli()})
+}
+
+// BusyHeader is in the response to a request that has had no effect, because a command is running.
+const BusyHeader = "Upkeep-Console-Busy"
+
+// list returns the members. If it cannot, it answers the request and returns false.
+func (c Config) list(w http.ResponseWriter, r *http.Request) ([]Member, bool) {
+	ctx := r.Context()
+	if c.Patience > 0 {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, c.Patience)
+		defer cancel()
+	}
+	members, err := c.Cluster.Members(ctx)
+	switch {
+	case err == nil:
+		return members, true
+	case ctx.Err() != nil:
+		w.Header().Set(BusyHeader, "true")
+		http.Error(w, "A command is running. Try again later.", http.StatusServiceUnavailable)
+	default:
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+	return nil, false
 }
 
 func recording(of Recorder) http.Handler {
