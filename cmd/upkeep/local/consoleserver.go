@@ -9,11 +9,15 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/harness/control"
 	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
+
+// consolePatience is shorter than the time after which the page regards a member as silent.
+const consolePatience = time.Second
 
 // consoleServer serves the console to browsers on this machine. It belongs to this process and not to a member, so it
 // keeps working when members exit. Its methods do nothing if it is nil.
@@ -32,7 +36,7 @@ func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 		return nil, fmt.Errorf("--console-port: %w", tcpport.Explain(err, address))
 	}
 	ctl := cmdline.ShellWord(filepath.ToSlash(findCtl()))
-	config := control.Config{Token: control.NewToken(), Program: ctl, TLS: client}
+	config := control.Config{Token: control.NewToken(), Program: ctl, TLS: client, Patience: consolePatience}
 	return &consoleServer{httpServer: httpServer{listener: l}, config: config}, nil
 }
 

@@ -8,6 +8,10 @@
 // page/views has one file for each view. page/chart draws the files over time, from the records of
 // server/api/observers.
 //
+// All views follow two rules. An answer belongs to its question: page/answer.js discards it when an input changes, and
+// the buttons of page/action.js are disabled until it has come. A view that shows only a part says so, in the words of
+// page/excerpt.js.
+//
 // The view Replication consists of the modules in page/replication: recording.js and state.js compute
 // the logs at any time of a recording, and picture.js draws them. They also run in the pages that the view saves.
 //

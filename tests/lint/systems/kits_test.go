@@ -74,7 +74,8 @@ func TestTypesOfNode(t *testing.T) {
 func TestTypesOfScenes(t *testing.T) {
 	page := filepath.Join(root, "server", "api", "console", "page")
 	checkTypes(t, page, typeScript(t, "--allowJs", "--target", "es2023",
-		"--module", "preserve", "scenes/main.js", "views/file.js", "home.js", "unloaded.js")...)
+		"--module", "preserve", "scenes/main.js", "views/file.js", "home.js", "unloaded.js",
+		"readable.js", "views/alarm.js", "views/backlog.js")...)
 }
 
 // TestTypesOfPlayground checks all modules of the playground's page, as its tsconfig.json says.

@@ -99,7 +99,8 @@ func (p *Page) Focus(selector string) {
 // place is a JavaScript expression. It returns the center of the first visible element that matches a selector and
 // contains a text. It returns null as long as the element is disabled or covered by another one.
 const place = `(async () => {
-	const e = [...document.querySelectorAll(%s)].find((e) => e.textContent.includes(%s) && e.getClientRects().length && !e.disabled);
+	const e = [...document.querySelectorAll(%s)]
+		.find((e) => e.textContent.includes(%s) && e.getClientRects().length && !e.disabled && !e.ariaDisabled);
 	if (!e) return null;
 	e.scrollIntoView({ block: "nearest", inline: "nearest" });
 	await new Promise(requestAnimationFrame);

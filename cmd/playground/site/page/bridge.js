@@ -1,7 +1,8 @@
 // The function fetch for the console, which runs in a frame. Requests that only read go to a copy of the cluster.
 // All others are steps.
 
-const reading = /^members\/\d+\/v3\/(inspect\/|kv\/range$|maintenance\/status$|upkeep\/(status|plan|history|limits)$)/;
+const reading =
+  /^members\/\d+\/v3\/(inspect\/|(kv\/range|auth\/\w+\/get|maintenance\/status|upkeep\/(status|plan|history|limits))$)/;
 
 /** @type {(cluster: import("./cluster.js").Cluster) => (path: string, options?: RequestInit) => Promise<Response>} */
 export const fetchFrom = (cluster) => async (path, { method = "GET", body, headers, signal } = {}) => {

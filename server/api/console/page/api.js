@@ -1,4 +1,5 @@
 // Calls of the JSON API. They go to the member that serves the page or, through `upkeep local`, to any member.
+import { awaitCommand, isDeferred } from "./passing.js";
 
 export class CallError extends Error {
   // code is the gRPC status code, or 0 if there is none.
@@ -73,8 +74,19 @@ const headers = () => ({
   ...(userToken ? { Authorization: userToken } : {}),
 });
 
+/** @type {(send: () => Promise<Response>) => Promise<Response>} sends a request once no command defers it */
+async function inTurn(send) {
+  for (;;) {
+    const response = await send();
+    if (!isDeferred(response)) return response;
+    await awaitCommand(() => attempt("cluster", "GET"));
+  }
+}
+
+const request = (path, method, body, options) => inTurn(() => attempt(path, method, body, options));
+
 // By default, the page waits longer than a member does, which gives up after 7 s and then names the cause.
-async function request(path, method, body, { timeout = 15000, signal } = {}) {
+async function attempt(path, method, body, { timeout = 15000, signal } = {}) {
   const late = timeout === Infinity ? new AbortController().signal : AbortSignal.timeout(timeout);
   try {
     return await fetch(path, { method, headers: headers(), body, signal: signal ? AbortSignal.any([signal, late]) : late });
@@ -107,7 +119,7 @@ export async function call(member, path, body = {}, options) {
 export async function stream(member, path, body, receive, { signal, name } = {}) {
   const ask = () => fetch(at(member, path), { method: "POST", headers: { ...headers(), ...(name ? { "Upkeep-Console-Stream": name } : {}) }, body: JSON.stringify(body), signal });
   // The browser may send the request on a connection that is just being closed. It repeats a GET in this case, but not a POST.
-  const response = await ask().catch((error) => { if (signal?.aborted) throw error; return ask(); });
+  const response = await inTurn(() => ask().catch((error) => { if (signal?.aborted) throw error; return ask(); }));
   if (!response.ok) await fail(response);
   await readLines(response, (message) => {
     if (message.error) throw new CallError(message.error.message, message.error.code || 0, response.status);

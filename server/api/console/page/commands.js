@@ -1,6 +1,7 @@
 // The log of actions in the console, as equivalent command lines.
 import { html, useState } from "./ui.js";
 import { useApp } from "./app.js";
+import { Excerpt } from "./excerpt.js";
 
 const marks = { running: "…", done: "✓", failed: "✕" };
 
@@ -12,6 +13,8 @@ export function Commands({ log }) {
   const shown = open ? [{ id: 0, line: endpoints, state: "", text: "once, in each terminal" }, ...log] : newest ? [newest] : [];
   return html`<footer aria-label="Commands">
     <ol aria-live="polite">${shown.map((e) => html`<${Entry} key=${e.id} entry=${e} ctl=${settings.program} />`)}
+      ${open && newest?.id > log.length && html`<li>
+        <${Excerpt} shown=${log.length} total=${newest.id} noun="command" which="the latest %" /></li>`}
       ${!newest && !open && html`<li class="muted">For every click, the equivalent command appears here.</li>`}</ol>
     <button class="quiet" aria-expanded=${open} onClick=${() => setOpen(!open)}>${open ? "Less" : `All ${log.length || ""}`}</button>
   </footer>`;

@@ -1,9 +1,11 @@
 // The panel of a lab. It shows what to read, to predict, to do and to answer.
 import { html, useState, useEffect, useRef } from "./ui.js";
+import { Action } from "./action.js";
 import { useApp } from "./app.js";
-import { command, lab, labAgain } from "./api.js";
+import { lab, labAgain } from "./api.js";
 import { caughtUp, useMoment } from "./moment.js";
 import { usePoll } from "./poll.js";
+import { typed } from "./replication/actions.js";
 
 export function Lab() {
   const { go, perform } = useApp();
@@ -75,9 +77,9 @@ export function Lab() {
         <dd>${f.does}${f.source && html`<details><summary>Show the function</summary><code class="output">${f.source}</code></details>`}</dd>`)}</dl>`}</div>`}
     ${(state.mission || state.finished) && html`<${Prompt} />`}
     ${state.virtual && html`<p class="actions"><span class="muted">Time</span>${times.map(([title, by]) => html`
-      <button onClick=${() => perform({ line: "upkeep> advance " + by, run: async () => (await command("advance " + by)).text })}>${title}</button>`)}</p>`}
+      <${Action} act=${() => perform(typed("advance " + by))} isRepeatable>${title}</${Action}>`)}</p>`}
     <p class="actions">${!state.mission && html`<button class="quiet" disabled=${busy || state.step === 0} onClick=${() => quietly("/back")}>Back</button>`}
-      ${!state.finished && state.more_hints && html`<button onClick=${() => quietly("/hint")}>Show a hint</button>`}
+      ${!state.finished && state.more_hints && html`<${Action} act=${() => quietly("/hint")}>Show a hint</${Action}>`}
       ${!state.finished && html`<button class="quiet" disabled=${busy} onClick=${() => quietly("/skip")}>${state.mission ? "Repair it for me" : "Skip"}</button>`}</p>
   </aside>`;
 }

@@ -13,6 +13,7 @@ import { Login } from "./login.js";
 import { Lab } from "./lab.js";
 import { asShown, caughtUp, useMoment } from "./moment.js";
 import { Role } from "./parts.js";
+import { isWaiting, usePassing } from "./passing.js";
 import { useRoute } from "./route.js";
 import { History } from "./views/history.js";
 import { Replication } from "./views/replication.js";
@@ -30,6 +31,10 @@ const views = [
 
 const sizes = ["", "large", "huge"];
 
+const passingText = "Time passes for a command, such as advance. This page continues once the command has ended.";
+
+let actions = 0; // the number of commands since the page was opened
+
 function Page({ settings }) {
   const [route, go] = useRoute();
   const before = useRef(), home = useRef(""); // home is the view that the page opens with
@@ -39,10 +44,13 @@ function Page({ settings }) {
   const [dark, setDark] = useState(() => matchMedia("(prefers-color-scheme: dark)").matches);
   const [log, setLog] = useState([]);
   const { value: latest, error, again } = usePoll(async (/** @type {AbortSignal} */ signal) => {
-    before.current = await look(settings, before.current, signal);
+    const now = await look(settings, before.current, signal);
+    if (isWaiting()) return undefined; // the members are late only because of a command
+    before.current = now;
     home.current ||= await homeOf(settings, before.current.members, signal);
     return before.current;
   }, []);
+  const isPassing = usePassing();
   const known = asShown(useMoment(latest));
   const cluster = known && error ? unanswered(known, error) : known;
 
@@ -62,7 +70,7 @@ function Page({ settings }) {
 
   const ask = useCallback((path, body, options) => call(number, path, body, options), [number]);
   const perform = useCallback(async ({ line, same = false, early = false, run }) => {
-    const entry = { id: Math.random(), line, same, state: "running", text: "" };
+    const entry = { id: ++actions, line, same, state: "running", text: "" };
     const set = (change) => setLog((all) => all.map((e) => e.id === entry.id ? { ...e, ...change } : e));
     setLog((all) => [...all.slice(-49), entry]);
     try {
@@ -92,6 +100,7 @@ function Page({ settings }) {
   }, []);
 
   if (error?.status === 401 && !cluster) return html`<main class="alone"><h1>Upkeep</h1><p>${error.message}</p></main>`;
+  if (!cluster && isPassing) return html`<main class="alone"><h1>Upkeep</h1><p role="status">${passingText}</p></main>`;
   if (!cluster) return html`<main class="alone"><h1>Upkeep</h1><p role="status">${error ? `${error.message}. Is the program that serves this page still running?` : "Connecting to the members…"}</p></main>`;
 
   const nameless = login || cluster.members.some((m) => m.error?.nameless);
@@ -121,7 +130,8 @@ function Page({ settings }) {
       <main id="main" tabindex="-1" onClickCapture=${use} onInputCapture=${use}>${nameless ? html`<${Login} />`
         : html`<${Boundary} key=${title} what=${`The view “${title}”`}><${View} /></${Boundary}>`}</main>
     </div>
-    <${Warnings} cluster=${cluster} member=${member} error=${error} version=${settings.version} />
+    <${Warnings} cluster=${cluster} member=${member} error=${error} version=${settings.version}
+      isPassing=${isPassing} />
     ${(!isFramed || log.length > 0) && html`<${Commands} log=${log} />`}
   </${App.Provider}>`;
 }
@@ -156,12 +166,14 @@ function Members({ cluster, member, choose }) {
 const newer = (a, b) => a.localeCompare(b, "en", { numeric: true }) > 0;
 
 // Warnings explains what does not work, and what still does. It is below the view, so that the view does not move when a warning appears.
-function Warnings({ cluster, member, error, version }) {
-  const texts = [];
+function Warnings({ cluster, member, error, version, isPassing }) {
+  const texts = isPassing ? [passingText] : [];
   const answering = cluster.members.filter((m) => m.raft);
   if (error) texts.push(`This page cannot be updated: ${error.message}.`);
-  else if (member?.error?.code === 7) texts.push(`${userName() || "This user"} has no permission to see the state of raft, which requires the role root. To see the keys that this user can read, enter their prefix in History.`);
-  else if (member?.error && !member.error.nameless) {
+  else if (member?.error?.code === 7) {
+    texts.push(`${userName() || "This user"} has no permission to see the state of raft, which requires the role root. `
+      + "History shows the keys that this user may read.");
+  } else if (member?.error && !member.error.nameless) {
     texts.push(member.error.unknown ? `${member.name} runs an older version than this page, and cannot show its internal state.` : `${member.name} does not answer: ${member.error.message}.`);
   } else if (member?.here && !member.raft && member.state && member.state !== "serving") {
     const state = member.state === "exited" ? "has exited" : `is ${member.state}`;

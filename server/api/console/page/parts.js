@@ -1,5 +1,6 @@
 // Components that several views use.
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./ui.js";
+import { Action } from "./action.js";
 import { call } from "./api.js";
 import { useApp } from "./app.js";
 import { absence, isSilent } from "./cluster.js";
@@ -51,7 +52,7 @@ export function Failure({ error, what }) {
   return html`<p class="failure" role="alert">${text}</p>`;
 }
 
-// Sure is a button for irreversible actions. It must be pressed twice. A double click or a held key counts once.
+// Sure is an Action that cannot be undone. It must be pressed twice.
 export function Sure({ sure, act, children }) {
   const [asked, ask] = useState(false);
   useEffect(() => {
@@ -59,16 +60,12 @@ export function Sure({ sure, act, children }) {
     const timer = setTimeout(() => ask(false), 5000);
     return () => clearTimeout(timer);
   }, [asked]);
-  const click = (/** @type {MouseEvent} */ e) => {
-    if (e.detail > 1) return;
+  const press = () => {
     ask(!asked);
-    if (asked) act();
+    return asked && act();
   };
-  const press = (/** @type {KeyboardEvent} */ e) => {
-    if (e.repeat && e.key === "Enter") e.preventDefault();
-  };
-  return html`<button class=${asked ? "main danger" : ""} onBlur=${() => ask(false)} onClick=${click}
-    onKeyDown=${press}>${asked ? sure : children}</button>`;
+  return html`<${Action} class=${asked ? "main danger" : ""} onBlur=${() => ask(false)} act=${press}>${
+    asked ? sure : children}</${Action}>`;
 }
 
 // Marked shows the commands in a message, which are between backquotes, as code.

@@ -1,13 +1,13 @@
 // The watch of this page. It continues while the page shows other views.
 import { useEffect, useState } from "./ui.js";
-import { stream } from "./api.js";
-import { decode, rangeOf, wholeCharacters } from "./bytes.js";
+import { call, stream } from "./api.js";
+import { decode, wholeCharacters } from "./bytes.js";
 
 const kept = 100; // number of events to keep
 const keptBytes = 512; // of each value; more than the view shows
 
-let watch = null; // { member, prefix, name, ended, count, events, next, stalled }
-let note = null; // why the last watch ended: { text, from }
+let watch = null; // { member, prefix, range, name, ended, count, events, next, stalled, isCreated }
+let note = null; // why the last watch ended: { text, prefix, from }
 let drawing = 0;
 const views = new Set();
 const draw = () => { drawing ||= requestAnimationFrame(() => { drawing = 0; views.forEach((redraw) => redraw({})); }); };
@@ -25,30 +25,39 @@ export function useWatch() {
     views.add(redraw);
     return () => views.delete(redraw);
   }, []);
-  return { watch, note };
+  return { watch: watch?.isCreated ? watch : null, note };
 }
 
-// openWatch watches the keys that begin with prefix, from a revision or from now on. It returns the first revision once the watcher exists.
-export function openWatch(member, prefix, from) {
+/** @type {(member: number, key: string, revision: string) => Promise<boolean>} */
+const isCompacted = (member, key, revision) =>
+  call(member, "kv/range", { key, revision, serializable: true, count_only: true })
+    .then(() => false, (error) => error.message.includes("has been compacted"));
+
+// openWatch watches a range of keys, from a revision or from now on. prefix is what the user has typed for the range.
+// It returns the first revision once the watcher exists.
+export async function openWatch(member, { prefix, range }, from) {
   closeWatch();
   const w = watch = {
-    member, prefix, name: randomName(), ended: new AbortController(), count: 0, events: [], next: Number(from || 0),
-    stalled: false,
+    member, prefix, range, name: randomName(), ended: new AbortController(), count: 0, events: [],
+    next: Number(from || 0), stalled: false, isCreated: false,
   };
+  // A member confirms even a watch from a compacted revision, and cancels it only in its next message.
+  const willBeCancelled = Boolean(from) && await isCompacted(member.number, range.key, from);
   return new Promise((created, refused) => {
     const end = (text, next) => {
       if (watch === w) {
         watch = null;
-        note = { text, from: next };
+        note = { text, prefix, from: next };
         draw();
       }
       refused(new Error(text)); // has no effect if the watcher was already created
       w.ended.abort();
     };
-    stream(member.number, "watch", { create_request: { ...rangeOf(prefix), start_revision: from || "0" } }, (m) => {
+    stream(member.number, "watch", { create_request: { ...range, start_revision: from || "0" } }, (m) => {
       if (m.compact_revision) return end(`The history starts at revision ${m.compact_revision}. Read the current values, and watch from the revision after them.`);
       if (m.canceled) return end(`The member has cancelled the watch: ${m.cancel_reason || "no reason given"}.`);
-      if (m.created) {
+      if (m.created && !willBeCancelled) {
+        w.isCreated = true;
         w.next ||= Number(m.header.revision) + 1;
         created(w.next);
       }
@@ -72,6 +81,12 @@ export function closeWatch() {
   const w = watch;
   watch = note = null;
   w?.ended.abort();
+  draw();
+}
+
+/** forgetNote removes the reason why the last watch ended. */
+export function forgetNote() {
+  note = null;
   draw();
 }
 

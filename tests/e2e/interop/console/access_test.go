@@ -35,15 +35,16 @@ func TestMemberServesConsole(t *testing.T) {
 	page.Click("nav a", "History")
 	page.See("secret")
 
-	// The user "reader" sees only the keys that its role permits, and a message about the missing permission.
+	// The user "reader" sees only the keys that its role permits.
 	page.Fill(".panel input[name=key]", "open/a")
 	page.Press("Tab", "Tab", "Enter")
 	command(page, "put open/a")
 	logOut(page)
 	logIn(page, "reader", "q")
+	page.See("This user may read only")
+	expectRows(page, "open/a")
+	page.Fill("input[type=search]", "secret")
 	page.See("No permission to see the history of keys")
-	page.Fill("input[type=search]", "open")
-	page.Wait("the reader's key", `document.querySelector(".names")?.textContent.includes("open/a")`)
 }
 
 // TestFollowerServesConsole checks that the console of a follower also shows the members to which the follower is

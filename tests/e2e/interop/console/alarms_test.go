@@ -129,6 +129,12 @@ func TestRecoverKeepsItsWord(t *testing.T) {
 	}
 }
 
+// expectState waits until the Maintenance view shows a state in the row of a member.
+func expectState(page *browser.Page, name, state string) {
+	page.Wait(state+" in the row of "+name, fmt.Sprintf(`[...document.querySelectorAll("td[data-column=state]")].some(
+		(td) => td.previousSibling.textContent.startsWith(%q) && td.textContent.startsWith(%q))`, name, state))
+}
+
 // No click lowers the CORRUPT alarm, and no step for a full file is offered for it.
 func TestCorruptAlarm(t *testing.T) {
 	members := startMembers(t, 2).Members
@@ -148,6 +154,8 @@ func TestCorruptAlarm(t *testing.T) {
 		}
 		saveScreen(t, page, "corrupt-"+view)
 	}
+	expectState(page, "m1", "▲ CORRUPT")
+	expectState(page, "m0", "healthy")
 }
 
 // Beside a member of etcd, there are no runs, and the page cannot call that member. So it leaves the recovery to a

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/support/browser"
@@ -141,6 +142,30 @@ func TestBusyStore(t *testing.T) {
 	s.Click("nav a", "History")
 	s.Wait("the row of a packed order", `document.querySelector(".grid")?.textContent.includes("deleted at revision")`)
 	s.picture("busy-history")
+	waitForAdvance(s)
+}
+
+// waitForAdvance checks that the page shows no failure during a long command, and continues afterwards.
+func waitForAdvance(s story) {
+	const states = `[...document.querySelectorAll(".members .role")].map((role) => role.className).join()`
+	s.Click("nav a", "File")
+	s.See("The files over time")
+	s.do("beginAdvance()")
+	s.See("Time passes for a command")
+	s.Eval(`void import("/api.js").then((api) => api.call(1, "kv/put", { key: btoa("meanwhile") }))
+		.then(() => "done", String).then((result) => { window.result = result; })`)
+	s.picture("advance")
+	refute(s.t, s.Page, "Cannot load", "does not answer", "cannot be updated")
+	if got := s.Eval(states).(string); strings.Contains(got, "off") {
+		s.t.Errorf("the members are shown as %s", got)
+	}
+	before := s.Eval(`document.querySelector("header .figures b").textContent`).(string)
+	s.do("endAdvance()")
+	if got := s.Wait("the result of the put", "window.result"); got != "done" {
+		s.t.Errorf("the put that waited for the command: %s", got)
+	}
+	s.Wait("a later revision", `document.querySelector("header .figures b").textContent !== "`+before+`"`)
+	refute(s.t, s.Page, "Cannot load", "Time passes for a command")
 }
 
 // TestChartOfHealthyDay runs upkeep local --demo for most of a day. With -rewrite, it takes the README's picture.

@@ -65,7 +65,7 @@ func TestLogOut(t *testing.T) {
 	logOut(page)
 	refute(t, page, "secret", "hunter2")
 	logIn(page, "reader", "q")
-	page.See("No permission to see the history of keys")
+	page.See("This user may read only")
 	if hash := page.Eval("location.hash"); hash != "#/history" {
 		t.Errorf("the address ends in %s", hash)
 	}

@@ -104,7 +104,10 @@ func loseEntry(page *browser.Page) {
 	page.See("Which entry will all members have")
 	page.Wait("a headline that does not answer the question", `!document.querySelector(".headline").textContent.includes("majority")`)
 	page.Click(".experiment button", "both")
-	afterPicture(page, `document.querySelector(".experiment").textContent.includes("No. ")`, `document.querySelector(".picture .lost")`)
+	afterPicture(page,
+		`document.querySelector(".experiment").textContent.includes("Yes, if the entry is not committed")`,
+		`document.querySelector(".picture .lost")`)
+	page.See("all members have “blue”; you predicted both")
 	checkLabels(page)
 	page.Click(".picture .lost", "red")
 	page.See("It would have been committed once 2 of 3 voters had it")

@@ -93,7 +93,8 @@ func (p tab) ends(line, want string) {
 func (p tab) focus(selector, text string) {
 	p.t.Helper()
 	p.until(selector+" with the text "+text, fmt.Sprintf(`((e) => { e?.focus(); return e && e.ownerDocument.activeElement === e; })(
-		[...%s?.querySelectorAll(%q) ?? []].find((e) => e.textContent.includes(%q) && !e.disabled))`, inner, selector, text))
+		[...%s?.querySelectorAll(%q) ?? []]
+			.find((e) => e.textContent.includes(%q) && !e.disabled && !e.ariaDisabled))`, inner, selector, text))
 }
 
 // press presses a button or a link of the console.

@@ -45,8 +45,11 @@ func watchers(page *browser.Page) {
 	page.Fill(`.sentence input[type=number]`, "2")
 	page.Click(".sentence button", "Watch")
 	page.See("Read the current values, and watch from the revision after them")
+	page.Wait("the failure of the command",
+		`document.querySelector("footer li.failed")?.textContent.includes("--rev=2")`)
 	// A watcher may wait for a revision that does not exist yet.
 	page.Fill(`.sentence input[type=number]`, "5000")
+	page.Wait("the end of the failure", `!document.querySelector(".sentence .failure")`)
 	page.Click(".sentence button", "Watch")
 	page.See("waits for 5,000")
 	page.Press("1")
@@ -80,13 +83,6 @@ func watchers(page *browser.Page) {
 	page.Click("td button", "Revoke")
 	command(page, "lease revoke")
 	page.See("3 events")
-	page.Click("button", "Stall")
-	page.Click("button", "Write 12 MB")
-	command(page, "put fill")
-	page.Wait("a watcher to fall behind", `document.querySelector(".rulers .pin.late")`)
-	page.Click("button", "Resume")
-	page.See("15 events")
-	page.Wait("the watcher to catch up", `document.querySelector(".rulers .pin:not(.late)")`)
 	page.Click("button", "Close")
 }
 

@@ -12,10 +12,13 @@ export const typed = (line) => ({ line: `upkeep> ${line}`, run: async () => (awa
 
 // put writes a key through one member. While the cluster is stopped, the answer arrives only after the user has let it
 // continue.
-export const put = (app, m, key, value, timeout = 600000) => ({ line: `${putLine({ ...app, member: m }, bytes(key), bytes(value))} ${endpoint(m)}`, same: true, run: async () => {
-  const { header } = await ask(m, "kv/put", { key: encodeText(key), value: encodeText(value) }, timeout);
-  return `revision ${header.revision}`;
-} });
+export const put = (app, m, key, value, timeout = 600000) => ({
+  line: putLine({ ...app, member: m }, bytes(key), bytes(value), { flags: endpoint(m) }), same: true,
+  async run() {
+    const { header } = await ask(m, "kv/put", { key: encodeText(key), value: encodeText(value) }, timeout);
+    return `revision ${header.revision}`;
+  },
+});
 
 export const promote = (ctl, lead, m) => ({ line: `${ctl} member promote ${hex(m.id)}`, same: true, run: async () => {
   await ask(lead, "cluster/member/promote", { ID: m.id });

@@ -1,5 +1,6 @@
 // An experiment: a cut-off leader accepts an entry, and loses it. The student first predicts the result.
 import { html, useState } from "../ui.js";
+import { Action } from "../action.js";
 import { useApp } from "../app.js";
 import { put, typed } from "./actions.js";
 import { lastIndex } from "./state.js";
@@ -51,12 +52,16 @@ export function Experiment({ state, close }) {
     actions: ["“red”", "“blue”", "both"].map(connect),
   }];
   const current = steps[step];
-  const result = isLost ? `${guess === "“blue”" ? "That is right." : "No."} ${name} has replaced “red” by the entries of the new leader, so all members have “blue”. Click the crossed-out “red” below the log of ${name} to see why.`
+  const result = isLost ? `Yes, if the entry is not committed. ${name} has replaced “red” by the entries of the new `
+    + `leader, so all members have “blue”${guess === "“blue”" ? ", as you predicted" : `; you predicted ${guess}`}. `
+    + `Click the crossed-out “red” below the log of ${name} to see why.`
     : `You predict: ${guess}. ${name} is connected again. Watch its log.`;
   return html`<section class="experiment" aria-label="Experiment">
     <h2>Can a leader lose an entry? ${current && html`<span class="muted">Step ${step + 1} of ${steps.length}</span>`}<button class="quiet close" aria-label="Close" onClick=${close}>✕</button></h2>
     <p role="status">${current ? current.text : result}</p>
     ${current && html`<p class="actions">${current.waits ? html`<button disabled>${current.waits}</button>`
-      : current.actions.map(([label, run]) => html`<button key=${label} class=${current.actions.length > 1 ? "" : "main"} onClick=${() => { run(); setStep(current.then ?? step + 1); }}>${label}</button>`)}</p>`}
+      : current.actions.map(([label, run]) => html`
+        <${Action} key=${label} class=${current.actions.length > 1 ? "" : "main"}
+          act=${() => { run(); setStep(current.then ?? step + 1); }}>${label}</${Action}>`)}</p>`}
   </section>`;
 }

@@ -1,5 +1,6 @@
 // The page of the database file that contains a revision.
-import { html, useEffect, useState } from "../ui.js";
+import { html, useEffect } from "../ui.js";
+import { useAnswer } from "../answer.js";
 import { useApp } from "../app.js";
 import { call } from "../api.js";
 import { isRunning } from "../cluster.js";
@@ -7,10 +8,9 @@ import { decode } from "../bytes.js";
 
 export function FilePage({ member, revision }) {
   const { cluster, choose } = useApp();
-  const [page, setPage] = useState(null);
+  const [page, setPage] = useAnswer([member, revision]);
   const here = cluster.members.find((m) => m.number === member && m.here && isRunning(m)); // undefined once the member has ended
   useEffect(() => {
-    setPage(null);
     if (!here || !revision) return undefined;
     const ended = new AbortController();
     const ask = (page) => call(member, "inspect/page", { page: String(page), limit: "2000" }, { signal: ended.signal, timeout: Infinity });

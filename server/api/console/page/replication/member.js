@@ -1,5 +1,6 @@
 // The actions on one member: a put through it, its process, its connections, and its role.
 import { html } from "../ui.js";
+import { Action } from "../action.js";
 import { useApp } from "../app.js";
 import { isLearner, isRunning } from "../cluster.js";
 import { Sure, moveTo } from "../parts.js";
@@ -12,16 +13,17 @@ export function Member({ member: m, children }) {
   if (m.removed) return html`<section class="act" aria-label=${`Actions on ${m.name}`}><span class="who">${m.name}</span> was removed from the cluster. Its data is still in its directory.${children}</section>`;
   const control = (/** @type {string} */ verb) => {
     choose(m.number); // the buttons stay with this member, even once it has ended
-    perform(typed(`${verb} ${m.number}`));
+    return perform(typed(`${verb} ${m.number}`));
   };
-  const button = (label, verb) => html`<button onClick=${() => control(verb)}>${label}</button>`;
+  const button = (label, verb) => html`<${Action} act=${() => control(verb)} question=${[verb]}>${label}</${Action}>`;
   return html`<section class="act" aria-label=${`Actions on ${m.name}`}>
     <span class="who">${m.name}</span>
     ${m.here && isRunning(m) && html`<${Put} member=${m} />`}
     ${settings.control && m.here && (m.state === "exited" ? button("Start", "start") : html`
       ${m.cut ? button("Join", "join") : button("Cut off", "cut")}${m.state === "paused" ? button("Resume", "resume") : button("Pause", "pause")}${button("Kill", "kill")}${button("Stop", "stop")}`)}
-    ${lead && m !== lead && m.raft && !learner && html`<button onClick=${() => perform(moveTo(ctl, lead, m))}>Make leader</button>`}
-    ${lead && learner && html`<button onClick=${() => perform(promote(ctl, lead, m))}>Promote</button>`}
+    ${lead && m !== lead && m.raft && !learner && html`
+      <${Action} act=${() => perform(moveTo(ctl, lead, m))}>Make leader</${Action}>`}
+    ${lead && learner && html`<${Action} act=${() => perform(promote(ctl, lead, m))}>Promote</${Action}>`}
     ${lead && m !== lead && m.id && html`<${Sure} sure=${`Remove ${m.name} permanently?`} act=${() => perform(remove(ctl, lead, m))}>Remove</${Sure}>`}
     ${!settings.control && !m.here && m.url && html`<a class="button" href=${m.url + "/console/"}>Open its console</a>`}
     ${children}

@@ -1,20 +1,23 @@
 // Reads a key from every member, with and without linearizability, to compare the answers.
 import { html, useState } from "../ui.js";
+import { Action } from "../action.js";
+import { useAnswer } from "../answer.js";
 import { useApp } from "../app.js";
 import { call } from "../api.js";
 import { caughtUp } from "../moment.js";
 import { encodeText, decode, show } from "../bytes.js";
 import { count } from "../format.js";
-import { word } from "../shell.js";
+import { commandLine, word } from "../shell.js";
 
 export function Reads() {
   const { cluster, ctl, perform } = useApp();
   const [key, setKey] = useState("");
-  const [answers, setAnswers] = useState({});
+  const [answers = {}, setAnswers] = useAnswer([key]);
   const here = cluster.members.filter((m) => m.here && !m.removed);
   const read = (serializable) => {
-    const line = `${ctl} get ${word(key)}${serializable ? " --consistency=s" : ""}`;
-    perform({ line: `for e in ${here.map((m) => m.url.replace("http://", "")).join(" ")}; do ${line} --endpoints=$e; done`, same: true, run: async () => {
+    const line = commandLine(`${ctl} get`, [word(key)], `${serializable ? "--consistency=s " : ""}--endpoints=$e`);
+    const endpoints = here.map((m) => m.url.replace("http://", "")).join(" ");
+    return perform({ line: `for e in ${endpoints}; do ${line}; done`, same: true, run: async () => {
       let good = 0;
       await Promise.all(here.map(async (m) => {
         let text;
@@ -31,9 +34,10 @@ export function Reads() {
       return `${good} of ${here.length} members answered`;
     } });
   };
-  return html`<form class="reads" onSubmit=${(e) => { e.preventDefault(); read(false); }}>
+  return html`<form class="reads">
     <p class="actions"><input aria-label="Key" placeholder="key" required value=${key} onInput=${(e) => setKey(e.target.value)} />
-      <button>Linearizable</button><button type="button" disabled=${!key} onClick=${() => read(true)}>Serializable</button></p>
+      <${Action} submits act=${() => read(false)} question=${[key]}>Linearizable</${Action}>
+      <${Action} disabled=${!key} act=${() => read(true)} question=${[key]}>Serializable</${Action}></p>
     <table><thead><tr><td></td><th>linearizable: the latest value, confirmed by the leader</th><th>serializable: the value on this member</th></tr></thead>
       <tbody>${here.map((m) => html`<tr><th>${m.name}</th><td>${answers[m.number + "l"] || "–"}</td><td>${answers[m.number + "s"] || "–"}</td></tr>`)}</tbody></table>
   </form>`;

@@ -1,5 +1,6 @@
 // The picture of a running cluster in virtual time, which the student can stop and continue.
 import { html, useEffect } from "../ui.js";
+import { Action } from "../action.js";
 import { useApp } from "../app.js";
 import { hold } from "../api.js";
 import { isFramed } from "../framed.js";
@@ -25,7 +26,7 @@ export function Recorded({ recording, error, again, member, chooseMember, more, 
     drop: (message) => run(`drop ${message}`), delay: (message, ms) => run(`delay ${message} ${ms}ms`),
   };
   const save = (time) => html`${outruns(recording)
-    && html`<button onClick=${() => run("clock 1")}>Slow down to see messages</button>`}
+    && html`<${Action} act=${() => run("clock 1")}>Slow down to see messages</${Action}>`}
     <button onClick=${() => savePage(recording, source, time)}>Save as a page</button>`;
   return html`<${Stage} ...${{ recording, cluster, source, scale, member, chooseMember, more, actions }} buttons=${save} shows=${(state) => reach(recording.shownSince(state.time), state.members)} />`;
 }

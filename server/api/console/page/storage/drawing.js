@@ -2,6 +2,7 @@
 // of a get.
 // @ts-check
 import { html } from "../ui.js";
+import { Action } from "../action.js";
 import { count, plural, size } from "../format.js";
 import { changesOf, mostShownKeys, recentOf } from "./keys.js";
 import { isEqual, savedOf, validOf } from "./read.js";
@@ -34,7 +35,7 @@ export function Index({ now, before, get }) {
     const { key, encoded, changes, isCut } = entry, isRead = read.includes(entry);
     const { start, end } = around(changes, isRead && way?.change || newest, mostRevisions);
     return html`<div key=${encoded} class=${isRead ? "read" : ""}>
-      <dt><button class="quiet" title=${`Get ${key}`} onClick=${() => get(encoded)}>${key}</button></dt>
+      <dt><${Action} class="quiet" title=${`Get ${key}`} act=${() => get(encoded)}>${key}</${Action}></dt>
       <dd>${(start > 0 || isCut) && html`<small>${isCut ? "…" : `+${start}`}</small>`}
         ${changes.slice(start, end).map(chip)}
         ${end < changes.length && html`<small>+${changes.length - end}</small>`}</dd></div>`;

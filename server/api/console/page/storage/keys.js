@@ -1,6 +1,7 @@
 // Reads the part of a member's index that the view File needs.
 // @ts-check
 import { decode, rangeOf, show } from "../bytes.js";
+import { keyNames } from "../names.js";
 import { compare } from "./tree.js";
 
 /**
@@ -46,9 +47,9 @@ export async function readIndex(call, revision, get) {
 async function readEntries(call, request) {
   const history = await call("inspect/history", { ...request, key_limit: mostKeys, value_limit: valueBytes });
   /** @type {{ key: string, changes?: any[] }[]} */ const keys = history.keys ?? [];
-  const isCut = history.cut_below > 0;
-  const entries = keys.map(({ key: encoded, changes = [] }) => {
-    const key = show(decode(encoded), 100);
+  const isCut = history.cut_below > 0, names = keyNames(keys.map(({ key }) => decode(key)), 100);
+  const entries = keys.map(({ key: encoded, changes = [] }, row) => {
+    const key = names[row];
     return { key, encoded, isCut, changes: changes.map((c, i) => ({
       key, revision: Number(c.revision), sub: Number(c.sub ?? 0), isTombstone: Boolean(c.deletion),
       isHistory: Boolean(c.deletion) || i < changes.length - 1,

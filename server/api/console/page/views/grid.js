@@ -2,6 +2,7 @@
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from "../ui.js";
 import { show } from "../bytes.js";
 import { count, plural } from "../format.js";
+import { ends, shorten } from "../names.js";
 import { generationsOf, inForce, removedAt } from "./timeline.js";
 
 export function Grid({ rows, columns, axis, names, scale, change, select, reading, read, floor, line, compactAt, current, watchers }) {
@@ -38,14 +39,16 @@ export function Grid({ rows, columns, axis, names, scale, change, select, readin
     e.preventDefault();
     e.stopPropagation();
   };
-  const common = useMemo(() => commonPrefix(rows.map((r) => r.name)), [rows]);
+  const common = useMemo(() => commonPrefix(rows.map((r) => r.text)), [rows]);
   const letters = Math.floor((names - 24 * scale) / (7.3 * scale));
+  const labels = useMemo(() => shorten(rows.map((r) => r.text.slice(common.length)), letters), [rows, letters]);
   const cell = (c) => "change-" + c.id.replace(/[^A-Za-z0-9]/g, "-");
   return html`<div class="grid" ref=${box} onScroll=${scrolled}>
     <div class="sheet" style=${{ width: `${names + axis.width}px`, gridTemplateColumns: `${names}px 1fr` }}>
       <div class="corner" title=${common}>revision<br />${common && html`<code>${ends(common, letters)}</code>`}</div>
       <${Ruler} ...${{ columns, axis, reading, read, floor, line, compactAt, current, watchers, rows, names }} />
-      <ul class="names" aria-hidden="true">${rows.map((r) => html`<li key=${r.id} title=${r.name} style=${{ height: `${high}px`, lineHeight: `${high}px` }}>${ends(r.name.slice(common.length), letters)}</li>`)}</ul>
+      <ul class="names" aria-hidden="true">${rows.map((r, i) => html`<li key=${r.id} title=${r.name}
+        style=${{ height: `${high}px`, lineHeight: `${high}px` }}>${labels[i]}</li>`)}</ul>
       <svg width=${axis.width} height=${height} tabindex="0" role="listbox" aria-label="Changes. Use the arrow keys to move, and Enter to go to the actions."
         aria-activedescendant=${change ? cell(change) : null} onKeyDown=${press}
         onFocus=${(e) => !change && rows[0] && e.target.matches(":focus-visible") && select(rows[0].changes.at(-1)?.id)}>
@@ -67,16 +70,14 @@ function commonPrefix(names) {
   return first.slice(0, first.lastIndexOf("/", n - 1) + 1);
 }
 
-// ends shortens a text in its middle, because names differ mostly at their ends.
-const ends = (text, most) => text.length <= most ? text : text.slice(0, Math.floor(most / 3)) + "…" + text.slice(text.length - (most - Math.floor(most / 3) - 1));
-
 // target returns the change that a key such as ArrowLeft selects: a neighbour in the same row, or the change with the closest revision in
 // another row.
 function target(key, rows, change) {
   const row = rows.findIndex((r) => r.changes.includes(change));
   if (row < 0) return key.startsWith("Arrow") ? rows[0]?.changes.at(-1) : null;
   const all = rows[row].changes, i = all.indexOf(change);
-  const nearest = (r) => r?.changes.reduce((best, c) => Math.abs(c.revision - change.revision) < Math.abs(best.revision - change.revision) ? c : best);
+  const nearest = (r) => r?.changes.length && r.changes.reduce((best, c) =>
+    Math.abs(c.revision - change.revision) < Math.abs(best.revision - change.revision) ? c : best);
   switch (key) {
     case "ArrowLeft": return all[i - 1];
     case "ArrowRight": return all[i + 1];
@@ -148,6 +149,10 @@ function Row({ row, axis, scale, line, reading, floor, select, cell, left, y, se
   const isPassed = (c) => c.revision < axis.first
     || axis.middle(c.revision) + (8 + letter * brief(c, Infinity).length) * scale < left;
   const passed = row.changes.findLast(isPassed), next = row.changes[row.changes.indexOf(passed) + 1];
+  const stateOf = (c) => (c === selected ? " selected" : "") + (line && removedAt(c, line) ? " going" : "")
+    + (c === read ? " read" : "") + (!c.removedBy && !c.deletion ? " present" : "");
+  const option = (c) =>
+    ({ id: cell(c), role: "option", "aria-selected": c === selected, "aria-label": describe(row, c) });
   return html`<g>
     ${generationsOf(row.changes).map((g) => {
       const last = g.end || Infinity;
@@ -157,14 +162,14 @@ function Row({ row, axis, scale, line, reading, floor, select, cell, left, y, se
       // The earlier changes of this generation are compacted.
       return html`${!g.begin && !g.changes[0].deletion && g.changes[0].revision >= axis.first && html`<line class="life before" x1=${Math.max(0, x - 22 * scale)} x2=${x} y1=${y} y2=${y} />`}<line class="life" x1=${g.changes[0].revision < axis.first ? 0 : x} x2=${g.end ? axis.middle(g.end) : axis.end} y1=${y} y2=${y} />`;
     })}
-    ${passed && html`<text class="value old" x=${left + 4} y=${y - 6 * scale}>
-      ${reminder(passed, ((next ? axis.middle(next.revision) - 12 : axis.end) - left) / scale)}</text>`}
+    ${passed && html`<g class=${"reminder" + stateOf(passed)} onClick=${() => select(passed.id)}
+      ...${drawn.includes(passed) ? {} : option(passed)}><text class="value old" x=${left + 4} y=${y - 6 * scale}>
+      ${reminder(passed, ((next ? axis.middle(next.revision) - 12 : axis.end) - left) / scale)}</text></g>`}
     ${drawn.map((c, i) => {
       const x = axis.middle(c.revision), r = 5 * scale;
       const room = ((i + 1 < drawn.length ? axis.middle(drawn[i + 1].revision) : axis.end) - x - 2 * r) / scale;
       const kind = c.deletion ? "deleted" : c.version === 1 ? "created" : "put";
-      const state = (c === selected ? " selected" : "") + (line && removedAt(c, line) ? " going" : "") + (c === read ? " read" : "") + (!c.removedBy && !c.deletion ? " present" : "");
-      return html`<g key=${c.id} id=${cell(c)} class=${"change " + kind + state} role="option" aria-selected=${c === selected} aria-label=${describe(row, c)} onClick=${() => select(c.id)}>
+      return html`<g key=${c.id} class=${"change " + kind + stateOf(c)} ...${option(c)} onClick=${() => select(c.id)}>
         <rect class="target" x=${x - 2 * r} y=${y - 3 * r} width=${Math.max(4 * r, Math.min(room * scale, 80 * scale))} height=${6 * r} />
         ${c === selected && html`<circle class="ring" cx=${x} cy=${y} r=${r + 4 * scale} />`}
         ${c.deletion ? html`<path d=${`M${x - r} ${y - r}l${2 * r} ${2 * r}m0 ${-2 * r}l${-2 * r} ${2 * r}`} />` : html`<circle cx=${x} cy=${y} r=${r} />`}

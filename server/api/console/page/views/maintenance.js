@@ -1,8 +1,10 @@
 // The maintenance of the cluster: the current task, waiting tasks with the reasons, planned tasks, and past events.
 import { html, useState } from "../ui.js";
+import { Action } from "../action.js";
 import { useApp } from "../app.js";
 import { usePoll } from "../poll.js";
 import { clock, count, hex, percent, plural, size, span } from "../format.js";
+import { Excerpt } from "../excerpt.js";
 import { word } from "../shell.js";
 import { decode, show } from "../bytes.js";
 import { Stale } from "../age.js";
@@ -16,13 +18,17 @@ const kinds = {
 };
 const kind = (k) => kinds[k] || "maintenance";
 
+const mostEvents = 50;
+
 export const Maintenance = () => html`<${MemberMaintenance} key=${useApp().member?.number} />`;
 
 function MemberMaintenance() {
   const { member, call } = useApp();
   const status = usePoll((signal) => call("upkeep/status", {}, { signal, timeout: 8000 }), [member?.number]);
   const plan = usePoll((signal) => call("upkeep/plan", {}, { signal, timeout: 8000 }), [member?.number], 5000);
-  const history = usePoll((signal) => call("upkeep/history", { limit: "50" }, { signal }), [member?.number], 2000);
+  const history = usePoll((signal) => call("upkeep/history", { limit: String(mostEvents + 1) }, { signal }),
+    [member?.number], 2000);
+  const events = [...history.value?.events ?? []].reverse();
   const s = status.value;
   const name = (id) => Number(id || 0) ? s?.members?.find((m) => m.member === id)?.name || hex(id) : "the cluster";
   // Omit a recovery that waits for a request if the problem at the top of the view already explains it.
@@ -37,12 +43,22 @@ function MemberMaintenance() {
       <div class="wide"><div class="view" style=${{ padding: 0 }}>
         <${Open} status=${s} waiting=${waiting} name=${name} />
         <div class="block"><h2>Next</h2>${steps.length ? html`<table><tbody>${steps.map((p) => html`<tr><th>${kind(p.kind)} ${name(p.member)}</th><td><${Marked} text=${p.reason} />${p.blocked ? html`<br /><span class="muted">waiting: <${Marked} text=${p.blocked} /></span>` : ""}</td></tr>`)}</tbody></table>`
-          : html`<p>Nothing is due. ${plan.value?.rule ? html`Members are defragmented when <code>${plan.value.rule}</code>.` : ""}</p>`}</div>
+          : !plan.value ? html`<${Failure} error=${plan.error} what="the plan" />`
+          : html`<p>Nothing is due. ${plan.value.rule
+            ? html`Members are defragmented when <code>${plan.value.rule}</code>.` : ""}</p>`}</div>
       </div><${Steer} status=${s} again=${again} /></div>
       <${Figures} members=${sorted(s)} />
       <${Limits} />`}
-    ${history.value && html`<div class="block"><h2>Past events</h2><div class="scroll" tabindex="0"><table><tbody>${[...(history.value.events || [])].reverse().map((e) => html`<tr key=${e.sequence}>
-      <td class="muted name">${clock(e.time)}</td><td class="name">${(e.type || "NOTE").toLowerCase().replaceAll("_", " ")}</td><td class="name">${e.kind ? `${kind(e.kind)} ` : ""}${Number(e.member || 0) ? name(e.member) : ""}</td><td>${reasonOf(e)}${e.outcome?.duration ? html` <small>${span(Number(e.outcome.duration) / 1e6)}</small>` : ""}</td></tr>`)}</tbody></table></div></div>`}
+    ${!status.error && html`<${Failure} error=${history.error} what="the past events" />`}
+    ${history.value && html`<div class="block"><h2>Past events</h2><div class="scroll" tabindex="0"><table>
+      <tbody>${events.slice(0, mostEvents).map((e) => html`<tr key=${e.sequence}>
+      <td class="muted name">${clock(e.time)}</td>
+      <td class="name">${(e.type || "NOTE").toLowerCase().replaceAll("_", " ")}</td>
+      <td class="name">${e.kind ? `${kind(e.kind)} ` : ""}${Number(e.member || 0) ? name(e.member) : ""}</td>
+      <td>${reasonOf(e)}${e.outcome?.duration
+        ? html` <small>${span(Number(e.outcome.duration) / 1e6)}</small>` : ""}</td></tr>`)}</tbody></table></div>
+      <${Excerpt} shown=${mostEvents} hasMore=${events.length > mostEvents} noun="event" which="the latest %" />
+    </div>`}
   </section>`;
 }
 
@@ -83,20 +99,33 @@ function Steer({ status, again }) {
   const members = status.members || [], chosen = members.find((m) => m.member === whom);
   const runs = { DEFRAG: "defrag", CHECK: "check", RECOVER: "recover", BACKUP: "backup" };
   const act = async (entry) => { await perform(entry); again(); };
-  const run = (e) => {
-    e.preventDefault();
-    act({ line: `${ctl} maintenance run ${runs[what]} ${chosen ? `--member ${word(chosen.name)}` : "--cluster"}`, run: async () => `run ${(await call("upkeep/run", { kind: what, members: whom ? [whom] : [] })).run}` });
-  };
+  const run = () => act({
+    line: `${ctl} maintenance run ${runs[what]} ${chosen ? `--member ${word(chosen.name)}` : "--cluster"}`,
+    run: async () => `run ${(await call("upkeep/run", { kind: what, members: whom ? [whom] : [] })).run}`,
+  });
   const pause = () => act({ line: `${ctl} maintenance pause`, run: async () => {
     await call("upkeep/pause", { reason: "requested in the console" });
     return "paused all maintenance except backups, until you resume it";
   } });
   const resume = () => act({ line: `${ctl} maintenance resume`, run: async () => { await call("upkeep/resume", {}); return "resumed maintenance"; } });
-  return html`<form class="block" onSubmit=${run}><h2>Run a task now</h2>
+  return html`<form class="block"><h2>Run a task now</h2>
     <label>Task <select value=${what} onChange=${(e) => setWhat(e.target.value)}>${Object.keys(runs).map((k) => html`<option value=${k}>${kind(k)}</option>`)}</select></label>
     <label>Members <select value=${whom} onChange=${(e) => setWhom(e.target.value)}><option value="">all members, one at a time</option>${members.map((m) => html`<option value=${m.member}>${m.name}</option>`)}</select></label>
-    <p class="actions"><button class="main">Run</button>${status.paused ? html`<button type="button" onClick=${resume}>Resume all</button>` : html`<button type="button" onClick=${pause}>Pause all</button>`}</p></form>`;
+    <p class="actions"><${Action} class="main" submits act=${run} question=${[what, whom]}>Run</${Action}>
+      <${Action} act=${status.paused ? resume : pause}>${status.paused ? "Resume all" : "Pause all"}</${Action}>
+    </p></form>`;
 }
+
+/**
+ * alarmsOf returns everything that is wrong with the file or the disk of a member, or "".
+ * @type {(m: { corrupt?: boolean, damage?: string, no_space?: boolean, full_disk?: object, low_disk?: object })
+ *   => string}
+ */
+const alarmsOf = (m) => [
+  m.corrupt ? "CORRUPT" : m.damage && "corrupt file",
+  m.full_disk ? "disk full" : m.no_space && "NOSPACE",
+  !m.full_disk && m.low_disk && "disk almost full",
+].filter(Boolean).join(", ");
 
 function Figures({ members }) {
   const largest = useLargest(Math.max(0, ...members.map((m) => Number(m.file || 0))));
@@ -104,10 +133,9 @@ function Figures({ members }) {
     <tbody>${members.map((m) => {
       const file = Number(m.file || 0), used = Number(m.in_use || 0);
       const jobs = (m.jobs || []).map((j) => `${j.job}${Number(j.total) ? ` ${percent(Number(j.done || 0), Number(j.total))}` : ""}`).join(", ");
-      const alarm = m.full_disk ? "disk full" : m.no_space && "NOSPACE";
+      const alarms = alarmsOf(m), activity = m.unhealthy || jobs || m.busy;
       return html`<tr><th>${m.name || hex(m.member)}${m.is_leader ? " ◆" : ""}</th>
-        <td>${alarm ? html`<strong class="alarm">▲ ${alarm}</strong>`
-          : m.damage ? "corrupt" : m.unhealthy || jobs || m.busy || "healthy"}</td>
+        <td>${alarms ? html`<strong class="alarm">▲ ${alarms}</strong> ${jobs}` : activity || "healthy"}</td>
         <td class="bars"><${Bar} label=${`${size(file)}, ${percent(file - used, file)} free`} whole=${largest}
           parts=${partsOf(m.account, file, used)} /></td>
         ${!file ? html`<td class="number" colspan="4">–</td>` : html`<td class="number">${size(file)}</td><td class="number">${percent(file - used, file)}</td><td class="number">${Number(m.quota) > 0 ? percent(file, Number(m.quota)) + " used" : "none"}</td><td class="number">${Number(m.disk_free) < 0 ? "–" : size(m.disk_free)}</td>`}</tr>`;

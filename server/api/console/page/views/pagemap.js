@@ -1,6 +1,8 @@
 // A map of the database file. Each cell is a page, or several pages, in the order of the file.
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../ui.js";
+import { useAnswer } from "../answer.js";
 import { useApp } from "../app.js";
+import { Excerpt } from "../excerpt.js";
 import { count, percent, plural, size } from "../format.js";
 import { endpoint } from "../shell.js";
 import { Failure, Line } from "../parts.js";
@@ -111,7 +113,7 @@ const mostElements = 100;
 function Page({ page, select, file, scroll }) {
   const { ctl, call, member } = useApp();
   const box = useRef();
-  const [answer, setAnswer] = useState(null);
+  const [answer, setAnswer] = useAnswer([page]);
   useEffect(() => {
     const ended = new AbortController();
     call("inspect/page", { page: String(page), limit: String(mostElements) }, { signal: ended.signal, timeout: 30000 })
@@ -131,6 +133,6 @@ function Page({ page, select, file, scroll }) {
       ${e.child && html`<button class="quiet" onClick=${() => select(Number(e.child))}>Show it</button>`}</li>`)}</ul>`
     : p?.elements?.length > 0 && html`<div class="scroll" tabindex="0"><table><thead><tr><th>${p.kind === "branch" ? "first key" : "key"}</th><th class="number">${p.kind === "branch" ? "page" : "value"}</th></tr></thead>
       <tbody>${p.elements.map((e) => html`<tr><th>${e.text || e.key}</th><td class="number">${p.kind === "branch" ? html`<button class="quiet" onClick=${() => select(Number(e.child))}>${e.child}</button>` : size(e.value_bytes)}</td></tr>`)}</tbody></table></div>`}
-    ${Number(p?.count) > mostElements && html`<p class="muted">${count(mostElements)} of ${count(p.count)} keys.</p>`}
+    <${Excerpt} shown=${mostElements} total=${p?.count} noun="key" which="the first %" />
     <${Line}>${ctl} inspect file --page=${page} ${endpoint(member)}</${Line}></div>`;
 }

@@ -1,10 +1,14 @@
 // The panel beside the grid. It shows the selected change or revision, and the possible actions.
 import { html, useEffect, useState } from "../ui.js";
+import { Action } from "../action.js";
+import { useAnswer } from "../answer.js";
 import { useApp } from "../app.js";
 import { usePoll } from "../poll.js";
-import { decode, encode, encodeText, rangeOf, show } from "../bytes.js";
+import { decode, encode, encodeText, show } from "../bytes.js";
+import { Excerpt } from "../excerpt.js";
 import { count, plural, size } from "../format.js";
-import { keyLine, putLine, restoreLine, word } from "../shell.js";
+import { ends, keyNames } from "../names.js";
+import { keyLine, putLine, readLine, restoreLine } from "../shell.js";
 import { Line } from "../parts.js";
 
 export function Panel(props) {
@@ -22,9 +26,9 @@ function Compact({ line, floor, going, compactAt }) {
   const text = `${ctl} compact ${line}`;
   // A compaction concerns all keys, and the grid has only some. So the member counts.
   const request = { compact_revision: String(line), key_limit: "1", change_limit: "1", value_limit: "-1" };
-  const { value, error, fresh } = usePoll((signal) => call("inspect/history", request, { signal, timeout: 60000 }),
+  const { value, error } = usePoll((signal) => call("inspect/history", request, { signal, timeout: 60000 }),
     [line, floor], 60000);
-  const removed = fresh && !error ? value?.removed_changes : undefined;
+  const isCounted = Boolean(value || error), removed = error ? undefined : value?.removed_changes;
   const run = async () => {
     if (await perform({ line: text, same: true, run: async () => {
       await call("kv/compaction", { revision: String(line) });
@@ -32,10 +36,12 @@ function Compact({ line, floor, going, compactAt }) {
     } })) compactAt(0);
   };
   return html`<section><h2>Compact at ${count(line)}</h2>
-    <p>${fresh ? html`<${Loss} removed=${removed} inGrid=${going.length} />` : "Counting the changes that will go…"}
+    <p>${isCounted ? html`<${Loss} removed=${removed} inGrid=${going.length} />`
+      : "Counting the changes that will go…"}
       ${" "}Values that are current at revision ${count(line)} are kept. Reads and watches below it will fail.</p>
     <${Line}>${text}</${Line}>
-    <p class="actions"><button class="main danger" disabled=${!fresh} onClick=${run}>Compact</button>
+    <p class="actions">
+      <${Action} class="main danger" disabled=${!isCounted} act=${run} question=${[line]}>Compact</${Action}>
       <button onClick=${() => compactAt(0)}>Cancel</button></p></section>`;
 }
 
@@ -55,39 +61,41 @@ function Loss({ removed, inGrid }) {
 
 const mostRead = 20;
 
-function Read({ reading, read, prefix, floor }) {
-  const { ctl, call, perform } = useApp();
-  const [answer, setAnswer] = useState(null);
-  const text = `${ctl} get ${prefix ? word(prefix) : "''"} --prefix --rev=${reading}`;
+function Read({ reading, read, range, floor, hasOtherKeys }) {
+  const app = useApp(), { call, perform } = app;
+  const text = readLine(app, range, reading), isCompacted = reading < floor;
+  const [answer, setAnswer] = useAnswer([text, isCompacted]);
   const run = () => perform({ line: text, same: true, run: async () => {
-    setAnswer(null);
+    setAnswer(undefined);
     try {
-      const { kvs = [], count: all } = await call("kv/range", { ...rangeOf(prefix), revision: String(reading), limit: String(mostRead) });
-      setAnswer({ revision: reading, kvs, all: Number(all || 0) });
-      return plural(all || 0, "key");
+      const request = { ...range, revision: String(reading), limit: String(mostRead) };
+      const { kvs = [], count: all = 0 } = await call("kv/range", request);
+      setAnswer({ kvs, all, names: keyNames(kvs.map((kv) => decode(kv.key)), 60) });
+      return plural(all, "key");
     } catch (err) {
-      setAnswer({ revision: reading, failure: err.message });
+      setAnswer({ failure: err.message });
       throw err;
     }
   } });
-  // After a compaction, the values of an earlier read would contradict the text.
-  const isCurrent = answer?.revision === reading && (answer.failure || reading >= floor);
+  const others = hasOtherKeys ? ", and any keys that the grid does not show" : "";
   return html`<section><h2>Read at ${count(reading)}</h2>
-    <p>${reading < floor ? `This read fails, because the history before revision ${count(floor)} is compacted.` : "A read at this revision returns the circled changes."}</p>
+    <p>${isCompacted ? `This read fails, because the history before revision ${count(floor)} is compacted.`
+      : `A read at this revision returns the values in bold${others}.`}</p>
     <${Line}>${text}</${Line}>
-    <p class="actions"><button class="main" onClick=${run}>Read</button><button onClick=${() => read(0)}>Close</button></p>
-    ${isCurrent && (answer.failure ? html`<p class="failure">${answer.failure}</p>` : html`<dl class="answer">${answer.kvs.map((kv) => html`
-      <div><dt>${show(decode(kv.key), 60)}</dt><dd>${show(decode(kv.value), 60)}</dd></div>`)}</dl>
-      ${answer.all > mostRead && html`<p class="muted">and ${plural(answer.all - mostRead, "more key")}</p>`}`)}</section>`;
+    <p class="actions"><${Action} class="main" act=${run} question=${[text]}>Read</${Action}>
+      <button onClick=${() => read(0)}>Close</button></p>
+    ${answer?.failure && html`<p class="failure">${answer.failure}</p>`}
+    ${answer?.kvs && html`<dl class="answer">${answer.kvs.map((kv, i) => html`
+      <div><dt>${answer.names[i]}</dt><dd>${show(decode(kv.value), 60)}</dd></div>`)}</dl>
+      <${Excerpt} shown=${answer.kvs.length} total=${answer.all} noun="key" which="the first %" />`}</section>`;
 }
 
 const mostShown = 64 << 10;
 
 function Selected({ change: c, select, floor }) {
   const app = useApp(), { ctl, call, perform } = app;
-  const [whole, setWhole] = useState(null);
-  useEffect(() => setWhole(null), [c.id]);
-  const name = show(c.key, 80);
+  const [whole, setWhole] = useAnswer([c.id]);
+  const key = show(c.key), name = ends(key, 80);
   const readable = c.revision >= floor; // a value that survived a compaction can be read at the compacted revision
   const at = readable ? c.revision : floor;
   const fetched = async () => {
@@ -113,6 +121,7 @@ function Selected({ change: c, select, floor }) {
   } });
   const value = whole || c.value;
   return html`<section class="selected"><h2 title=${name}>${name} <button class="quiet close" aria-label="Close" onClick=${() => select(null)}>✕</button></h2>
+    ${name !== key && html`<pre class="content key" tabindex="0" aria-label="Key">${key}</pre>`}
     <dl class="facts">
       <div><dt>revision</dt><dd>${count(c.revision)}</dd></div>
       ${c.deletion ? html`<div><dt>tombstone</dt><dd>ends the generation</dd></div>` : html`
@@ -124,9 +133,13 @@ function Selected({ change: c, select, floor }) {
     </dl>
     ${!c.deletion && html`<pre class="content" tabindex="0" aria-label="Value">${
       c.bytes ? show(value, mostShown) : "(empty)"}</pre>`}
-    ${!c.deletion && c.bytes > value.length && html`<p class="muted">The first ${size(value.length)} of ${size(c.bytes)}. <button onClick=${all}>Read all</button></p>`}
+    ${!c.deletion && c.bytes > value.length && html`<p class="muted">
+      The first ${size(value.length)} of ${size(c.bytes)}.${" "}
+      <${Action} act=${all} question=${[c.id]}>Read all</${Action}></p>`}
     ${whole && whole.length > mostShown && html`<p class="muted">The first ${count(mostShown)} characters of ${size(whole.length)}.</p>`}
-    <p class="actions">${!c.deletion && c.removedBy > 0 && html`<button onClick=${restore}>Restore this value</button>`}<button onClick=${remove}>Delete key</button></p></section>`;
+    <p class="actions">${!c.deletion && c.removedBy > 0 && html`
+      <${Action} act=${restore} question=${[c.id]}>Restore this value</${Action}>`}
+      <${Action} act=${remove} question=${[c.id]}>Delete key</${Action}></p></section>`;
 }
 
 function Put({ change, current, problem }) {
@@ -140,16 +153,17 @@ function Put({ change, current, problem }) {
   // A binary key cannot be typed. If the user has not changed the text, use the selected key.
   const bytes = key && key === selected ? change.key : new TextEncoder().encode(key);
   const line = putLine(app, bytes, new TextEncoder().encode(value));
-  const put = async (e) => {
-    e.preventDefault();
+  const put = async () => {
     if (await perform({ line, same: true, run: async () => {
       const { header } = await call("kv/put", { key: encode(bytes), value: encodeText(value) });
       return `revision ${header.revision}`;
-    } })) setValue("");
+    } })) setValue((typed) => typed === value ? "" : typed);
   };
-  return html`<form onSubmit=${put}><h2>Put</h2>
+  return html`<form><h2>Put</h2>
     <label>Key <input name="key" required spellcheck="false" autocomplete="off" value=${key} onInput=${(e) => setKey(e.target.value)} /></label>
     <label>Value <textarea name="value" rows="2" spellcheck="false" value=${value} onInput=${(e) => setValue(e.target.value)}></textarea></label>
     ${key && html`<${Line}>${line}</${Line}>`}
-    <p class="actions"><button class="main">Put</button><span class="muted">${problem ? "is refused until the alarm is disarmed" : `creates revision ${count(current + 1)}`}</span></p></form>`;
+    <p class="actions"><${Action} class="main" submits act=${put} question=${[key, value]}>Put</${Action}>
+      <span class="muted">${problem ? "is refused until the alarm is disarmed"
+        : current > 0 && `creates revision ${count(current + 1)}`}</span></p></form>`;
 }

@@ -1,5 +1,6 @@
 // The buttons that fill the files, and that make a full cluster accept writes again.
 import { html } from "../ui.js";
+import { Action } from "../action.js";
 import { useApp } from "../app.js";
 import { usePoll } from "../poll.js";
 import { encode, encodeText } from "../bytes.js";
@@ -42,14 +43,18 @@ export function Recovery() {
   const defragment = act(defragmentation(ctl, present, member?.number));
   const progress = progressText(status);
   const disarming = act({ same: true, line: `${ctl} alarm disarm`, run: () => disarm(member.number, alarms) });
-  const step = (n, name, run, disabled, text) => html`<li class=${n === next ? "next" : ""} aria-current=${n === next ? "step" : null}><button class=${n === next ? "main" : ""} disabled=${disabled} onClick=${run}>${name}</button> <span>${text}</span></li>`;
+  const step = (n, name, run, disabled, text) => html`<li class=${n === next ? "next" : ""}
+    aria-current=${n === next ? "step" : null}>
+    <${Action} class=${n === next ? "main" : ""} disabled=${disabled} act=${run}>${name}</${Action}>${" "}
+    <span>${text}</span></li>`;
   const heading = problem ? html`<h2><span class="alarm">▲ ${problem}</span></h2>`
     : html`<h2>Fill the files, and free space</h2>`;
   if (alarms.some(({ type }) => type !== "NOSPACE")) {
     return html`<div class="block">${heading}<${Advice} status=${status} /></div>`;
   }
   return html`<div class="block">${heading}
-    ${!problem && html`<p class="actions"><button onClick=${fill}>Put 1 MiB</button><span class="muted">to the key fill</span></p>`}
+    ${!problem && html`<p class="actions"><${Action} act=${fill} isRepeatable>Put 1 MiB</${Action}>
+      <span class="muted">to the key fill</span></p>`}
     <ol class="steps">
       ${step(1, "Compact", compaction, !status || compactedOf(member) >= revision,
         `deletes the history before revision ${count(revision)}. Its pages become free inside the files.`)}

@@ -2,6 +2,7 @@
 // steps that the status lists, and takes exactly these.
 // @ts-check
 import { html, useState } from "../ui.js";
+import { Action } from "../action.js";
 import { useApp } from "../app.js";
 import { call } from "../api.js";
 import { Marked } from "../parts.js";
@@ -53,10 +54,10 @@ const actionsOf = (member, members, status) => ({
 /** @type {(status?: Status) => PlanStep[]} returns the tasks of a recovery that is requested now, during an alarm */
 export function useRecoveryPlan(status) {
   const app = useApp(), isAlarm = Boolean(status?.alarms?.length);
-  const { value, error, fresh } = usePoll(
+  const { value, error } = usePoll(
     (/** @type {AbortSignal} */ signal) => isAlarm ? app.call("upkeep/plan", { kind: "RECOVER" }, { signal }) : {},
     [isAlarm, status?.way_out]);
-  return (fresh && !error && value?.steps) || [];
+  return (!error && value?.steps) || [];
 }
 
 /** @param {{ status: Status }} props */
@@ -95,7 +96,7 @@ export function Problem({ status, again, title }) {
       ${tasks.length > 0 && html`<table><tbody>${tasks.map((task) => html`
         <tr><th>${title(task)}</th><td><${Marked} text=${task.reason} /></td></tr>`)}</tbody></table>`}
       <p class="muted">A recovery plans again after each task, and defragments the members that are still full.</p>
-      <p class="actions"><button class="main" onClick=${recover}>Recover</button></p>`}`;
+      <p class="actions"><${Action} class="main" act=${recover}>Recover</${Action}></p>`}`;
   return html`<div class="problem" role="alert"><h2>▲ ${text}</h2>
     ${isBusy || (last && isOpen(last)) ? html`<p>The cluster is recovering.</p>` : offer}</div>`;
 }

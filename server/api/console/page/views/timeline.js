@@ -1,18 +1,22 @@
 // Arranges the history of keys on a grid, with a row for each key and a column for each revision.
 import { decode, show, wholeCharacters } from "../bytes.js";
+import { shorten } from "../names.js";
 
 const mostColumns = 160;
 const contiguous = 40; // a range of at most this many revisions has a column for each, even for those without a change in the grid
 
-// parse converts the keys in a HistoryResponse to rows with numbers and bytes.
-export function parse(response) {
-  return (response.keys || []).map((row) => {
-    const key = decode(row.key);
+// parse converts the keys in a HistoryResponse to rows with numbers and bytes. If the response omits older changes, a
+// row begins with the last of them, which has isEarlier set and gets no column. text is the whole key.
+export function parse({ keys = [] }) {
+  const texts = keys.map((row) => show(decode(row.key))), names = shorten(texts, 200);
+  return keys.map(({ key: id, earlier, changes = [] }, i) => {
+    const key = decode(id);
     return {
-      id: row.key, key, name: show(key, 200), changes: (row.changes || []).map((c) => ({
-        id: `${row.key}@${c.revision}.${c.sub || 0}`, key, revision: Number(c.revision), deletion: Boolean(c.deletion), created: Number(c.create_revision || 0),
-        version: Number(c.version || 0), lease: c.lease || "", value: valueOf(c), bytes: Number(c.value_bytes || 0),
-        removedBy: Number(c.removed_by || 0),
+      id, key, text: texts[i], name: names[i], changes: (earlier ? [earlier, ...changes] : changes).map((c) => ({
+        id: `${id}@${c.revision}.${c.sub || 0}`, key, revision: Number(c.revision), deletion: Boolean(c.deletion),
+        created: Number(c.create_revision || 0), version: Number(c.version || 0), lease: c.lease || "",
+        value: valueOf(c), bytes: Number(c.value_bytes || 0), removedBy: Number(c.removed_by || 0),
+        isEarlier: c === earlier,
       })),
     };
   });
@@ -28,7 +32,8 @@ function valueOf({ value, value_bytes: bytes }) {
 // changed no key in the grid. current is the revision of the store, or 0 if it should have no column. older is the number of revisions that
 // have changes but do not fit.
 export function columnsOf(rows, current) {
-  const changed = [...new Set(rows.flatMap((r) => r.changes.map((c) => c.revision)))].sort((a, b) => a - b);
+  const listed = rows.flatMap((r) => r.changes).filter((c) => !c.isEarlier);
+  const changed = [...new Set(listed.map((c) => c.revision))].sort((a, b) => a - b);
   const older = Math.max(0, changed.length - mostColumns);
   const shown = changed.slice(older);
   if (current && shown.at(-1) !== current) shown.push(current);

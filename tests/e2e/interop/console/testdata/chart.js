@@ -10,6 +10,7 @@ void (async () => {
   /** @type {{ at: number, members: any[] }[]} the accounts at some times */ const noted = [];
   /** @type {{ at: number, kind: string, name: string }[]} events that the history of maintenance does not list */
   const caused = [];
+  const advancing = new AbortController();
 
   /** @type {(count: number, kibibytes: number, key?: (i: number) => string) => Promise<boolean>} false if refused */
   async function write(count, kibibytes, key = () => "report") {
@@ -51,6 +52,12 @@ void (async () => {
       Object.defineProperty(document, "hidden", { value, configurable: true });
       document.dispatchEvent(new Event("visibilitychange"));
     },
+    beginAdvance() { // lasts until endAdvance
+      const headers = { "Upkeep-Console-Token": sessionStorage.getItem("upkeep-console") ?? "" };
+      const body = JSON.stringify({ command: "advance 10000h" });
+      fetch("/cluster/command", { method: "POST", headers, body, signal: advancing.signal }).catch(() => {});
+    },
+    endAdvance: () => advancing.abort(),
     async pass(/** @type {string} */ half) { // notes the accounts in the middle of an idle time
       await api.command(`advance ${half}`);
       noted.push({ at: await clock(), members: (await status()).members });
