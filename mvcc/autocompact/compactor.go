@@ -27,10 +27,8 @@ type Cluster interface {
 	LeaderChanged() <-chan struct{}
 	Revision() int64
 	CompactRevision() int64
-	// Expired returns the newest sample that is at least as old as the window. now is the current time. ok is false if there is none.
-	Expired(now time.Time, window time.Duration) (rev int64, at time.Time, ok bool)
-	// LastSample returns the time of the newest sample, or the zero time if there is none.
-	LastSample() time.Time
+	// Ages returns the samples that this member has applied.
+	Ages() *Record
 	// Sample records the current revision through the log, and drops samples that are older than dropBefore.
 	Sample(ctx context.Context, now, dropBefore time.Time) error
 	// Compact compacts at rev through the log, and records an event with the reason.
@@ -111,20 +109,28 @@ func (c *Compactor) step(ctx context.Context, interval time.Duration) (next time
 // keepWindow takes a sample if one is due, and compacts at the newest sample that is older than the window.
 func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) (time.Duration, error) {
 	now := c.cluster.Now()
-	rev, at, found := c.cluster.Expired(now, c.retention.Period)
-	err := c.sampleIfDue(ctx, now, at, interval)
+	old, found := c.expired(now, c.retention.Period)
+	err := c.sampleIfDue(ctx, now, old.Time, interval)
 	if err == nil && found {
-		err = c.compact(ctx, rev, fmt.Sprintf("retention is %s", c.retention.Period), "periodic",
-			zap.Duration("compact-period", c.retention.Period), zap.Time("sampled", at))
+		err = c.compact(ctx, old.Revision, fmt.Sprintf("retention is %s", c.retention.Period), "periodic",
+			zap.Duration("compact-period", c.retention.Period), zap.Time("sampled", old.Time))
 	}
 	return c.untilDue(now, interval), err
 }
+
+// expired returns the newest sample that is at least as old as the window at the given time.
+func (c *Compactor) expired(at time.Time, window time.Duration) (_ Sample, found bool) {
+	return Expired(c.cluster.Ages().Dated(c.cluster.Now()), at, window, SampleInterval(window))
+}
+
+// lastSample returns the time of the newest sample, or the zero time if there is none.
+func (c *Compactor) lastSample() time.Time { return c.cluster.Ages().Last(c.cluster.Now()) }
 
 // sampleIfDue takes a sample unless the last one is younger than interval. expired is the time of the sample that
 // justifies a compaction, or zero. Older samples are dropped. That one is kept, because the next step needs it if the
 // compaction fails.
 func (c *Compactor) sampleIfDue(ctx context.Context, now, expired time.Time, interval time.Duration) error {
-	if last := c.cluster.LastSample(); !last.IsZero() && now.Sub(last) < interval {
+	if last := c.lastSample(); !last.IsZero() && now.Sub(last) < interval {
 		return nil
 	}
 	return c.cluster.Sample(ctx, now, expired)
@@ -157,9 +163,9 @@ func (c *Compactor) untilDue(began time.Time, interval time.Duration) time.Durat
 			due = to
 		}
 	}
-	advance(c.cluster.LastSample().Add(interval))
-	if _, at, found := c.cluster.Expired(due, c.retention.Period); found {
-		advance(at.Add(c.retention.Period))
+	advance(c.lastSample().Add(interval))
+	if old, found := c.expired(due, c.retention.Period); found {
+		advance(old.Time.Add(c.retention.Period))
 	}
 	return max(1, min(interval, due.Sub(c.cluster.Now()))) // the clock may have been set back
 }

@@ -20,13 +20,8 @@ type fakeCluster struct {
 	changed   chan struct{}
 	rev       int64
 	compacted int64
-	samples   []sample
+	ages      Record
 	fail      error
-}
-
-type sample struct {
-	at  time.Time
-	rev int64
 }
 
 func newFake(leader bool) *fakeCluster {
@@ -44,35 +39,14 @@ func (f *fakeCluster) CompactRevision() int64 { f.mu.Lock(); defer f.mu.Unlock()
 
 func (f *fakeCluster) Now() time.Time { return time.Now() }
 
-func (f *fakeCluster) Expired(now time.Time, window time.Duration) (int64, time.Time, bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for i := len(f.samples) - 1; i >= 0; i-- {
-		if now.Sub(f.samples[i].at) >= window {
-			return f.samples[i].rev, f.samples[i].at, true
-		}
-	}
-	return 0, time.Time{}, false
-}
-
-func (f *fakeCluster) LastSample() time.Time {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.samples) == 0 {
-		return time.Time{}
-	}
-	return f.samples[len(f.samples)-1].at
-}
+func (f *fakeCluster) Ages() *Record { return &f.ages }
 
 func (f *fakeCluster) Sample(_ context.Context, now, dropBefore time.Time) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for len(f.samples) > 0 && f.samples[0].at.Before(dropBefore) {
-		f.samples = f.samples[1:]
-	}
-	f.samples = append(f.samples, sample{now, f.rev})
+	f.ages.Add(Sample{Time: now, Revision: f.Revision()}, 1, f.ages.Stamp(now, dropBefore))
 	return nil
 }
+
+func (f *fakeCluster) samples() []Sample { return f.ages.Dated(time.Now()) }
 
 func (f *fakeCluster) Compact(_ context.Context, rev int64, _ string) error {
 	f.mu.Lock()
@@ -117,8 +91,8 @@ func TestWindowKeepsYoungerRevisions(t *testing.T) {
 		if minutes < 60 || minutes > 67 {
 			t.Fatalf("%d minutes of history kept, want 60 to 67", minutes)
 		}
-		if len(f.samples) > samplesPerWindow+2 {
-			t.Fatalf("%d samples kept", len(f.samples))
+		if len(f.samples()) > samplesPerWindow+2 {
+			t.Fatalf("%d samples kept", len(f.samples()))
 		}
 	})
 }
@@ -160,7 +134,7 @@ func TestFollowerDoesNothing(t *testing.T) {
 		c := StartCompactor(f, Retention{Period: time.Hour}, zap.NewNop())
 		defer c.Close()
 		f.write(5 * time.Hour)
-		if len(f.samples) != 0 || f.CompactRevision() != -1 {
+		if len(f.samples()) != 0 || f.CompactRevision() != -1 {
 			t.Fatal("a follower took samples or compacted")
 		}
 	})
@@ -204,8 +178,8 @@ func TestNewLeaderLetsWatchersResume(t *testing.T) {
 				t.Fatalf("compacted at %d, want %d", got, want)
 			}
 		}
-		if len(f.samples) > samplesPerWindow+2 {
-			t.Errorf("%d samples kept", len(f.samples))
+		if len(f.samples()) > samplesPerWindow+2 {
+			t.Errorf("%d samples kept", len(f.samples()))
 		}
 	})
 }

@@ -25,8 +25,8 @@ func (c *Compactor) keepRevisions(ctx context.Context) (time.Duration, error) {
 	left := resumeTime - time.Since(c.elected)
 	if left > 0 && c.frees(c.cluster.Revision()-keep) {
 		now, interval := c.cluster.Now(), SampleInterval(resumeTime)
-		if rev, at, found := c.cluster.Expired(now, resumeTime); !found || !c.frees(rev-keep) {
-			return min(left, interval), c.sampleIfDue(ctx, now, at, interval)
+		if old, found := c.expired(now, resumeTime); !found || !c.frees(old.Revision-keep) {
+			return min(left, interval), c.sampleIfDue(ctx, now, old.Time, interval)
 		}
 	}
 	return 0, c.compact(ctx, c.cluster.Revision()-keep, "retention is "+english.Plural(int(keep), "revision", ""),

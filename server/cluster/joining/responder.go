@@ -68,7 +68,8 @@ type ResponderConfig struct {
 	ChangeRecord func(func(*lineage.Record)) error
 }
 
-// Responder answers the questions of other machines for a member of a cluster. It also keeps the addresses of the members up to date.
+// Responder answers the questions of other machines for a member of a cluster. It also keeps the addresses of the
+// members up to date.
 type Responder struct {
 	ResponderConfig
 	run     string // random ID of this process

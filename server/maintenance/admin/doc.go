@@ -7,6 +7,6 @@
 //	Run     kind DEFRAG      opens run 7 with a command in the log; the leader then starts its tasks one after the other
 //	Follow  run 7            sends events: m2 began; m2 freed 1.2 GiB; m3 began; …; the run is complete
 //
-// Status, History and GetPolicy read the replicated schedule. SetPolicy, Pause and CancelRun change it through the log. The service does
-// not execute any maintenance itself: the coordinator and the agents in server/maintenance do.
+// Status, History and GetPolicy read the replicated schedule. SetPolicy, Pause and CancelRun change it through the log.
+// The service does not execute any maintenance itself: the coordinator and the agents in server/maintenance do.
 package admin

@@ -9,7 +9,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
-// ReplicatedSchedule implements maintenance.Schedule. It reads the schedule from this member's state, and changes it through the log.
+// ReplicatedSchedule implements maintenance.Schedule. It reads the schedule from this member's state, and changes it
+// through the log.
 type ReplicatedSchedule struct {
 	*schedule.State // as this member has applied it
 	self            *self.Self

@@ -41,8 +41,8 @@ func (s *syncTimer) read(ctx context.Context, dir string) time.Duration {
 	return s.mu.took
 }
 
-// measure starts a measurement unless one is in progress or recent. A sync cannot be interrupted, so the goroutine may outlive the
-// caller.
+// measure starts a measurement unless one is in progress or recent. A sync cannot be interrupted, so the goroutine may
+// outlive the caller.
 func (s *syncTimer) measure(dir string) (began time.Time, ended <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,8 +70,8 @@ func (s *syncTimer) measure(dir string) (began time.Time, ended <-chan struct{})
 	return start, done
 }
 
-// writeSynced writes a small file, syncs it and removes it. If the process is killed in between, the next start recognizes the file by
-// its name and removes it.
+// writeSynced writes a small file, syncs it and removes it. If the process is killed in between, the next start
+// recognizes the file by its name and removes it.
 func writeSynced(dir string) error {
 	f, err := os.CreateTemp(dir, "tmp-sync-")
 	if err != nil {
