@@ -8,6 +8,7 @@ import (
 
 // cache contains metrics that are looked up by their labels on every request. A lookup takes one atomic load and one map access, and
 // allocates nothing. The first use of a key copies the map, which stays small because there are few different labels.
+// BenchmarkCall shows the gain.
 type cache[K comparable, V any] struct {
 	current atomic.Pointer[map[K]V]
 	mu      sync.Mutex // held while a new map is created

@@ -14,6 +14,7 @@ import (
 // counterTable is a family with so many counters that their values bypass the registry. At each scrape, it would
 // validate and sort all their labels again, which takes longer than sending them. A table stays sorted instead,
 // and keeps the text of its labels.
+// BenchmarkScrape shows the gain.
 type counterTable struct {
 	name, help string
 	counters   *prometheus.CounterVec
