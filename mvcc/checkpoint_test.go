@@ -24,6 +24,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -306,11 +307,11 @@ func TestLastCheckpoint(t *testing.T) {
 		t.Error("Close wrote a checkpoint to a full disk")
 	}
 	c.cfg.Checkpoints.Shares = nil
-	disk := vfs.NewFaulty(vfs.OS{})
+	disk := testfs.NewFaulty(vfs.OS{})
 	c.cfg.Checkpoints.Files = disk
 	c.reopen()
-	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync, vfs.OpRename} {
-		disk.Inject(vfs.Rule{Ops: op, Err: errors.New("the disk fails")})
+	for _, op := range []testfs.Op{testfs.OpWrite, testfs.OpSync, testfs.OpRename} {
+		disk.Inject(testfs.Rule{Ops: op, Err: errors.New("the disk fails")})
 		c.reopen()
 		disk.Clear()
 		if left, err := filepath.Glob(filepath.Join(filepath.Dir(c.checkpointPath()), "*")); err != nil || len(left) > 0 {

@@ -20,10 +20,10 @@ import (
 	"go.uber.org/zap/zaptest"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 var showLogs = flag.Bool("logs", false, "log the messages of the members")
@@ -45,7 +45,7 @@ type cluster struct {
 type member struct {
 	c    *cluster
 	id   uint64
-	disk *vfs.Mem
+	disk *testfs.Mem
 	sm   *machine
 	node *Node
 	// inbox and bulk are each delivered by a separate goroutine, like the lanes of the real transport.
@@ -80,14 +80,14 @@ func newCluster(t *testing.T, voters int, change func(*Config)) *cluster {
 	return c
 }
 
-func newMember(c *cluster, id uint64, disk *vfs.Mem) *member {
+func newMember(c *cluster, id uint64, disk *testfs.Mem) *member {
 	return &member{c: c, id: id, disk: disk, inbox: newMailbox[*raftpb.Message](nil), bulk: newMailbox[*raftpb.Message](nil)}
 }
 
 func (c *cluster) ids() []uint64 { return slices.Sorted(maps.Keys(c.members)) }
 
 func (c *cluster) add(id uint64, initial []wal.BootstrapMember) {
-	m := newMember(c, id, vfs.NewMem())
+	m := newMember(c, id, testfs.NewMem())
 	md := &walpb.Metadata{NodeID: new(id), ClusterID: new(uint64(testCluster))}
 	c.must(wal.Bootstrap(m.disk, "data/wal", md, wal.BootstrapState{Members: initial}))
 	c.mu.Lock()

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -131,7 +131,7 @@ func TestSnapshotIsLoggedWhenItIsDurable(t *testing.T) {
 				disk := useFaultyDisk(t, cfg)
 				cfg.SaveSnap = func(uint64, uint64, *raftpb.ConfState) error {
 					if syncFails {
-						disk.Inject(vfs.Rule{Ops: vfs.OpSync, Match: "*.wal", Err: syscall.EIO})
+						disk.Inject(testfs.Rule{Ops: testfs.OpSync, Match: "*.wal", Err: syscall.EIO})
 					}
 					return nil
 				}

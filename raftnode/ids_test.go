@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -25,7 +25,7 @@ func TestIDs(t *testing.T) {
 // TestClockSetBack: a member restarts at exactly the time of its first start, as on a machine without a battery-backed clock. (In every
 // call of virtual.Test, time starts at the same instant.) Replayed entries must not be taken for the results of new requests.
 func TestClockSetBack(t *testing.T) {
-	var disk *vfs.Mem
+	var disk *testfs.Mem
 	virtual.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		c.members[1].mustPut("old")

@@ -16,12 +16,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // machine is a state machine that records every command. Its state becomes durable when persist is called.
 type machine struct {
 	t    *testing.T
-	disk *vfs.Mem
+	disk *testfs.Mem
 
 	mu sync.Mutex
 	// The following fields are guarded by mu.
@@ -42,7 +43,7 @@ type machineState struct {
 	Log         []string
 }
 
-func openMachine(t *testing.T, disk *vfs.Mem) *machine {
+func openMachine(t *testing.T, disk *testfs.Mem) *machine {
 	sm := &machine{t: t, disk: disk, answered: map[string]bool{}}
 	if b, err := vfs.ReadFile(disk, "data/db"); err == nil {
 		if err := json.Unmarshal(b, &sm.saved); err != nil {

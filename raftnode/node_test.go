@@ -16,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -359,10 +360,10 @@ func TestAdmission(t *testing.T) {
 }
 
 // useFaultyDisk reopens the log in cfg on a disk into which a test can inject faults, and returns that disk.
-func useFaultyDisk(t *testing.T, cfg *Config) *vfs.Faulty {
+func useFaultyDisk(t *testing.T, cfg *Config) *testfs.Faulty {
 	t.Helper()
 	cfg.WAL.Close()
-	disk := vfs.NewFaulty(cfg.StateMachine.(*machine).disk)
+	disk := testfs.NewFaulty(cfg.StateMachine.(*machine).disk)
 	var err error
 	if cfg.WAL, cfg.Recovered, err = wal.Open(disk, "data/wal"); err != nil {
 		t.Fatal(err)
@@ -373,11 +374,11 @@ func useFaultyDisk(t *testing.T, cfg *Config) *vfs.Faulty {
 // TestDiskErrorStopsNode: a member that cannot write its log stops with the disk's error, and acknowledges nothing more.
 func TestDiskErrorStopsNode(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var disk *vfs.Faulty
+		var disk *testfs.Faulty
 		c := newCluster(t, 1, func(cfg *Config) { disk = useFaultyDisk(t, cfg) })
 		m := c.members[1]
 		m.mustPut("a")
-		disk.Inject(vfs.Rule{Ops: vfs.OpSync, Match: "*.wal", Err: syscall.EIO})
+		disk.Inject(testfs.Rule{Ops: testfs.OpSync, Match: "*.wal", Err: syscall.EIO})
 		if _, err := m.put("b"); !errors.Is(err, ErrStopped) {
 			t.Errorf("put after a disk error: %v", err)
 		}

@@ -28,6 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 const threeMembers = "a=http://h:1,b=http://h:2,c=http://h:3"
@@ -728,8 +729,8 @@ func TestRestoreForgetsAnOldVersion(t *testing.T) {
 func TestRestoreCannotSync(t *testing.T) {
 	for step := 0; ; step++ {
 		root, o, plan := unpublished(t)
-		disk := vfs.NewFaulty(vfs.OS{})
-		disk.Inject(vfs.Rule{Ops: vfs.OpSyncDir, Skip: step, Times: 1, Err: syscall.EIO})
+		disk := testfs.NewFaulty(vfs.OS{})
+		disk.Inject(testfs.Rule{Ops: testfs.OpSyncDir, Skip: step, Times: 1, Err: syscall.EIO})
 		plan.files = disk
 		err := plan.publish()
 		if err == nil {

@@ -14,6 +14,7 @@ import (
 	"testing/iotest"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 func database(pages int) []byte {
@@ -36,7 +37,7 @@ func chunks(data []byte, size int, end error) Source {
 func TestSaveWithChunksOfAnySize(t *testing.T) {
 	whole := withTrailer(database(5))
 	for _, size := range []int{1, 31, 32, 33, 64, 4096, len(whole) - 1, len(whole)} {
-		disk := vfs.NewMem()
+		disk := testfs.NewMem()
 		var seen []int64
 		saved, err := Save(t.Context(), chunks(whole, size, io.EOF), "backup", SaveOptions{
 			FS: disk, Progress: func(received, total int64) { seen = append(seen, received, total) },
@@ -62,7 +63,7 @@ func TestSaveWithChunksOfAnySize(t *testing.T) {
 
 func TestSaveFromReader(t *testing.T) {
 	whole := withTrailer(database(100))
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	r := iotest.DataErrReader(bytes.NewReader(whole)) // returns the last bytes together with io.EOF
 	if _, err := Save(t.Context(), FromReader(r), "backup", SaveOptions{FS: disk}); err != nil {
 		t.Fatal(err)
@@ -106,7 +107,7 @@ func TestSaveThatFails(t *testing.T) {
 	tests := map[string]struct {
 		source Source
 		ctx    context.Context
-		fault  vfs.Op
+		fault  testfs.Op
 		want   error
 	}{
 		"stream breaks":             {source: chunks(whole[:10000], 4096, broken), want: broken},
@@ -116,19 +117,19 @@ func TestSaveThatFails(t *testing.T) {
 		"empty stream":              {source: chunks(nil, 1, io.EOF), want: ErrIncomplete},
 		"a bit flipped":             {source: chunks(damaged, 4096, io.EOF), want: ErrHashMismatch},
 		"cancelled":                 {source: chunks(whole, 4096, io.EOF), ctx: cancelled, want: context.Canceled},
-		"cannot write":              {source: chunks(whole, 4096, io.EOF), fault: vfs.OpWrite, want: fs.ErrInvalid},
-		"cannot sync":               {source: chunks(whole, 4096, io.EOF), fault: vfs.OpSync, want: fs.ErrInvalid},
-		"cannot rename":             {source: chunks(whole, 4096, io.EOF), fault: vfs.OpRename, want: fs.ErrInvalid},
+		"cannot write":              {source: chunks(whole, 4096, io.EOF), fault: testfs.OpWrite, want: fs.ErrInvalid},
+		"cannot sync":               {source: chunks(whole, 4096, io.EOF), fault: testfs.OpSync, want: fs.ErrInvalid},
+		"cannot rename":             {source: chunks(whole, 4096, io.EOF), fault: testfs.OpRename, want: fs.ErrInvalid},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewMem()
+			disk := testfs.NewMem()
 			old, _ := disk.Create("backup")
 			old.Write([]byte("old"))
 			old.Close()
-			faulty := vfs.NewFaulty(disk)
+			faulty := testfs.NewFaulty(disk)
 			if test.fault != 0 {
-				faulty.Inject(vfs.Rule{Ops: test.fault, Err: fs.ErrInvalid})
+				faulty.Inject(testfs.Rule{Ops: test.fault, Err: fs.ErrInvalid})
 			}
 			ctx := test.ctx
 			if ctx == nil {
@@ -165,7 +166,7 @@ func (i memoryImage) WriteTo(w io.Writer) (int64, error) {
 
 func TestSaveImage(t *testing.T) {
 	data := database(3)
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	var last [2]int64
 	saved, err := SaveImage(t.Context(), memoryImage{data, int64(len(data))}, "backup", SaveOptions{
 		FS: disk, Progress: func(received, total int64) { last = [2]int64{received, total} },

@@ -9,10 +9,10 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/vclock"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // contend starts a call of Lock or Campaign for the name "q". The channel receives its result.

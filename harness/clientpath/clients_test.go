@@ -14,9 +14,9 @@ import (
 
 	"github.com/upkeep-kv/upkeep/harness/clientpath"
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/harness/virtualtime"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // unanswered checks that a client gets no answer.

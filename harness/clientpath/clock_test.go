@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // TestFrozenClock checks that time passes only for requests that need it.

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 func frozenAlone(s *engine.Settings) {

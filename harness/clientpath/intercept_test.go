@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/vclock"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 func TestFaultsOfRequests(t *testing.T) {

@@ -17,10 +17,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // keepAlive writes a key with a lease that the client keeps alive, and returns once the first renewal has been answered.

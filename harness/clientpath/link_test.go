@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // TestRequestsAfterKill checks that the command "kill" returns only after the clients have noticed the end of the member, so that their

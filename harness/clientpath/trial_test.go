@@ -8,7 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // TestStoppedWorker has a client that renews two leases once, and then stops silently.

@@ -11,8 +11,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // TestEveryVerb executes every verb of the table, in an order in which each of them has something to do.

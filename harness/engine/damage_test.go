@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // TestDamage checks that the history of a damaged member differs from that of the others, although its latest changes

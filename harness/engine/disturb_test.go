@@ -10,8 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/faults"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // startUnder starts a cluster whose clock is frozen, with a schedule.

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 func TestDefragBlocksForAGivenTime(t *testing.T) {

@@ -20,12 +20,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/vclock"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // mustShow checks that lines of the timeline match the patterns, in this order.

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // startBackingUp returns a cluster that has had the time for its first backup.

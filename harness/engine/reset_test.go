@@ -12,11 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/machine"
 	"github.com/upkeep-kv/upkeep/harness/virtualtime"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 func TestReset(t *testing.T) {

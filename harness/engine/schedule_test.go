@@ -9,8 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/faults"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // TestSchedule checks that each test suffers the same faults, and that the observer's requests do not count.

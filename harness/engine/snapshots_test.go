@@ -12,9 +12,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 func withSnapshot(t *testing.T) *engine.Cluster {

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/vclock"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // In these tests, the client is a tool that performs maintenance.

@@ -29,7 +29,7 @@ type Fleet struct {
 	// Adopted, if not nil, is called for each new member. It may wrap the member's Control.
 	Adopted func(*Member) error
 	// Audit, if not nil, checks the members that KillAll and Reap end. They must be virtual.
-	Audit *Audit
+	Audit Auditor
 
 	// LastNumber is the highest number of a member of this cluster, including removed ones.
 	LastNumber int
@@ -142,6 +142,14 @@ func (f *Fleet) Reap() {
 			_ = m.Kill() // the next start reports a problem with the member's files
 		}
 	}
+}
+
+// Auditor watches virtual members for faults. Only Upkeep's own tests have one, from tests/support/audit.
+type Auditor interface {
+	// Working is called when a member begins or ends a task.
+	Working(member, kind string, working bool)
+	// CheckMembers is called before members are ended.
+	CheckMembers(members ...*Member)
 }
 
 func (f *Fleet) audit(members ...*Member) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/harness/vclock"
 	"github.com/upkeep-kv/upkeep/harness/verbs"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // startPut writes a key while time is held, and returns a channel that is closed when the write has succeeded.

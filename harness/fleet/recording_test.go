@@ -13,10 +13,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/harness/engine"
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/config"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 // recorded is an event, decoded from the JSON that the console receives.

@@ -5,7 +5,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	. "github.com/upkeep-kv/upkeep/harness/enginetest"
+	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
 )
 
 func TestCheckWithoutMajority(t *testing.T) {

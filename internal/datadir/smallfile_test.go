@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 var examples = map[string]string{
@@ -17,7 +18,7 @@ var examples = map[string]string{
 
 // written returns the bytes that Write stores.
 func written(t testing.TB, name, content string) []byte {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	if err := WriteChecked(disk, name, []byte(content)); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +31,7 @@ func written(t testing.TB, name, content string) []byte {
 
 // read calls Read for a file with the given bytes.
 func read(t *testing.T, name string, file []byte) (string, CheckState, error) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	if err := vfs.WriteFile(disk, "temporary", name, file); err != nil {
 		t.Fatal(err)
 	}

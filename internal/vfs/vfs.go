@@ -6,12 +6,8 @@ import (
 	"io/fs"
 )
 
-var (
-	// ErrLocked is returned by FS.Lock if the file is already locked.
-	ErrLocked = errors.New("vfs: file is locked")
-	// ErrCrashed is returned by every operation on a file that was open when its Mem disk crashed.
-	ErrCrashed = errors.New("vfs: disk crashed while the file was open")
-)
+// ErrLocked is returned by FS.Lock if the file is already locked.
+var ErrLocked = errors.New("vfs: file is locked")
 
 // FS is a tree of files. It may be used by several goroutines at once. Paths may use slashes or the
 // separator of the system, and are cleaned. Errors match fs.ErrNotExist, fs.ErrExist and so on,

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 func example() *Snapshot {
@@ -36,7 +37,7 @@ func equal(a, b *Snapshot) bool {
 }
 
 func TestRoundTrip(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	for _, want := range []*Snapshot{example(), {Term: 1, Index: 1, Members: []Member{{ID: 7, PeerURLs: []string{"http://a:1"}}}}} {
 		path, err := Write(disk, "snap", want)
@@ -146,7 +147,7 @@ func TestEveryDamageIsNoticed(t *testing.T) {
 			t.Fatalf("flipped bit in byte %d was not detected", i)
 		}
 	}
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	f, _ := disk.Create("x.snap")
 	f.Write(whole[:100])
 	if _, err := Read(disk, "x.snap"); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "x.snap") {
@@ -158,11 +159,11 @@ func TestEveryDamageIsNoticed(t *testing.T) {
 }
 
 func TestFailedWriteLeavesNothing(t *testing.T) {
-	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpWrite, vfs.OpSync, vfs.OpRename} {
-		disk := vfs.NewMem()
+	for _, op := range []testfs.Op{testfs.OpOpen, testfs.OpWrite, testfs.OpSync, testfs.OpRename} {
+		disk := testfs.NewMem()
 		disk.MkdirAll("snap", 0o700)
-		faulty := vfs.NewFaulty(disk)
-		faulty.Inject(vfs.Rule{Ops: op, Err: fs.ErrInvalid})
+		faulty := testfs.NewFaulty(disk)
+		faulty.Inject(testfs.Rule{Ops: op, Err: fs.ErrInvalid})
 		if _, err := Write(faulty, "snap", example()); !errors.Is(err, fs.ErrInvalid) {
 			t.Errorf("fault in operation %d: %v", op, err)
 		}
@@ -173,7 +174,7 @@ func TestFailedWriteLeavesNothing(t *testing.T) {
 }
 
 func TestPurge(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	for _, at := range [][2]uint64{{1, 50}, {2, 7}, {2, 1000}, {10, 8}} {
 		s := example()

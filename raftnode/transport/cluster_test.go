@@ -19,9 +19,9 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 const clusterID = 0xc1
@@ -91,7 +91,7 @@ func (n *fakeNode) unreachableCount(id uint64) int {
 type testMember struct {
 	*Transport
 	node   *fakeNode
-	disk   *vfs.Mem
+	disk   *testfs.Mem
 	server *grpc.Server
 	served sync.WaitGroup
 	closed sync.Once
@@ -104,7 +104,7 @@ func urlOf(id uint64) string  { return fmt.Sprintf("http://m%d:2380", id) }
 // start starts a member on the network. change may modify its configuration. The member stops at the end of the test.
 func start(t *testing.T, network *memnet.Network, id uint64, change func(*Config)) *testMember {
 	t.Helper()
-	m := &testMember{node: &fakeNode{unreachable: make(map[uint64]int)}, disk: vfs.NewMem()}
+	m := &testMember{node: &fakeNode{unreachable: make(map[uint64]int)}, disk: testfs.NewMem()}
 	if err := m.disk.MkdirAll("snap", 0o700); err != nil {
 		t.Fatal(err)
 	}

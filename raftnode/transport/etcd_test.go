@@ -20,13 +20,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // When the member list contains new URLs for a member of etcd, the member may still use the old ones. So its streams must stay open.
 // Closing them would lose the messages in flight. It does not matter what the member has run before etcd.
 func TestEtcdKeepsStreamsWhenItsURLsChange(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	a, err := New(Config{
 		ID: 1, ClusterID: clusterID, EtcdVersion: "3.7.3", FS: disk, SnapDir: "snap",
@@ -127,7 +127,7 @@ func (n installing) InstallSnapshot(_ *raftpb.Message, file string) error {
 func TestDatabaseOfEtcdIsCorrectedFirst(t *testing.T) {
 	var steps []string
 	refusal := errors.New("damaged")
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	a, err := New(Config{ID: 1, ClusterID: clusterID, FS: disk, SnapDir: "snap", Correct: func(file string, snap *raftpb.Snapshot) error {
 		voters := snap.GetMetadata().GetConfState().GetVoters()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // FuzzSnapshotChunks receives arbitrary chunks. If a file is accepted, it must have the size and the checksum that the last stream
@@ -38,7 +39,7 @@ func FuzzSnapshotChunks(f *testing.F) {
 		Header: &peerpb.SnapshotHeader{Id: "a"}, Xxh64: []byte{1},
 	}, &peerpb.SnapshotChunk{Xxh64: sum}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		disk := vfs.NewMem()
+		disk := testfs.NewMem()
 		if err := disk.MkdirAll("snap", 0o700); err != nil {
 			t.Fatal(err)
 		}

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // fakeForwarder returns fixed answers, which include values from the requests.
@@ -119,7 +119,7 @@ func TestLoopback(t *testing.T) {
 
 func newLoopback(t *testing.T, id uint64) *Transport {
 	t.Helper()
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	transport, err := New(Config{ID: id, ClusterID: clusterID, FS: disk, SnapDir: "snap"})
 	if err != nil {

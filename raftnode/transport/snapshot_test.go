@@ -19,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -198,7 +199,7 @@ func TestSnapshotThatFails(t *testing.T) {
 		name string
 		// during is called while the transfer is in progress.
 		during func(t *testing.T, network *memnet.Network, b *testMember)
-		fault  *vfs.Rule
+		fault  *testfs.Rule
 		node   error
 		size   int64 // the announced size; 0 means the real size
 		to     uint64
@@ -206,9 +207,15 @@ func TestSnapshotThatFails(t *testing.T) {
 	}{
 		{name: "unknown peer", to: 9},
 		{name: "receiver stops", during: func(_ *testing.T, _ *memnet.Network, b *testMember) { b.stopServer() }},
-		{name: "receiver's disk is full", fault: &vfs.Rule{Ops: vfs.OpWrite, Match: "*.part", Err: syscall.ENOSPC}},
-		{name: "receiver cannot rename", fault: &vfs.Rule{Ops: vfs.OpRename, Err: syscall.EIO}},
-		{name: "receiver cannot sync the directory", fault: &vfs.Rule{Ops: vfs.OpSyncDir, Times: 1, Err: syscall.EIO}},
+		{
+			name:  "receiver's disk is full",
+			fault: &testfs.Rule{Ops: testfs.OpWrite, Match: "*.part", Err: syscall.ENOSPC},
+		},
+		{name: "receiver cannot rename", fault: &testfs.Rule{Ops: testfs.OpRename, Err: syscall.EIO}},
+		{
+			name:  "receiver cannot sync the directory",
+			fault: &testfs.Rule{Ops: testfs.OpSyncDir, Times: 1, Err: syscall.EIO},
+		},
 		{name: "node cannot install", node: errors.New("no")},
 		{name: "node ignores the snapshot", node: raftnode.ErrSnapshotIgnored, want: true},
 		{name: "image is shorter than announced", size: 9 << 20},
@@ -221,7 +228,7 @@ func TestSnapshotThatFails(t *testing.T) {
 				a := start(t, network, 1, func(c *Config) { c.SnapshotBytesPerSecond = 1 << 20 })
 				b := start(t, network, 2, func(c *Config) {
 					if test.fault != nil {
-						faulty := vfs.NewFaulty(c.FS)
+						faulty := testfs.NewFaulty(c.FS)
 						faulty.Inject(*test.fault)
 						c.FS = faulty
 					}
@@ -496,7 +503,7 @@ func TestCloseEndsTransfersAndRemovesParts(t *testing.T) {
 }
 
 func TestPartsOfAnEarlierRunAreRemoved(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	disk.MkdirAll("snap", 0o700)
 	for _, name := range []string{"snap/0000000000000007.snap.db.part", "snap/0000000000000007.snap.db", "snap/db"} {
 		f, err := disk.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
@@ -682,7 +689,7 @@ func TestOnlyUnfinishedTransfersAreRemoved(t *testing.T) {
 		"00000000000000af.snap.db.part": true, "00000000000000af.snap.db": false,
 		"af.snap.db.part": false, "copy-of-database.snap.db.part": false,
 	} {
-		disk := vfs.NewMem()
+		disk := testfs.NewMem()
 		err := errors.Join(disk.MkdirAll("snap", 0o700), vfs.WriteFile(disk, "snap/new", "snap/"+file, nil))
 		if err != nil {
 			t.Fatal(err)

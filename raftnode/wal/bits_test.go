@@ -12,12 +12,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // variedLog returns an open log of several segments, with all kinds of records. Its terms and votes are so small that
 // they would also be valid as the types and terms of entries. The last entry is synced, but not committed.
-func variedLog(t *testing.T) (*vfs.Mem, *WAL) {
-	disk := vfs.NewMem()
+func variedLog(t *testing.T) (*testfs.Mem, *WAL) {
+	disk := testfs.NewMem()
 	w, err := create(disk, testDir, testMetadata, Options{SegmentBytes: 400})
 	must(t, err)
 	t.Cleanup(func() { must(t, w.Close()) })
@@ -44,7 +45,7 @@ func variedLog(t *testing.T) (*vfs.Mem, *WAL) {
 }
 
 // expectFlipsNoticed flips each bit of the log in turn. read must return ErrCorrupt, or the same text as before.
-func expectFlipsNoticed(t *testing.T, disk *vfs.Mem, w *WAL, read func() (string, error)) {
+func expectFlipsNoticed(t *testing.T, disk *testfs.Mem, w *WAL, read func() (string, error)) {
 	want, err := read()
 	must(t, err)
 	for _, s := range w.segments {

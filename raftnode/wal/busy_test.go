@@ -6,19 +6,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // Busy shows each operation for which the log waits, and nothing once it has ended.
 func TestBusyShowsTheOpenOperation(t *testing.T) {
-	for name, op := range map[string]vfs.Op{
-		"write": vfs.OpWrite, "sync": vfs.OpSync, "next segment": vfs.OpSyncDir, "release": vfs.OpRemove,
+	for name, op := range map[string]testfs.Op{
+		"write": testfs.OpWrite, "sync": testfs.OpSync, "next segment": testfs.OpSyncDir, "release": testfs.OpRemove,
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				var hangs atomic.Bool
-				disk := vfs.NewFaulty(vfs.NewMem())
+				disk := testfs.NewFaulty(testfs.NewMem())
 				disk.Observe(op, func(string, string) {
 					if hangs.Swap(false) {
 						time.Sleep(time.Hour)

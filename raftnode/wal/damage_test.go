@@ -10,11 +10,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // threeSyncs writes three groups of entries, and syncs after each. It returns the offset of each group, and the end of the last one.
-func threeSyncs(t *testing.T) (disk *vfs.Mem, path string, at []int64) {
-	disk = vfs.NewMem()
+func threeSyncs(t *testing.T) (disk *testfs.Mem, path string, at []int64) {
+	disk = testfs.NewMem()
 	w, err := create(disk, testDir, testMetadata, Options{SegmentBytes: 8192})
 	must(t, err)
 	index := uint64(0)
@@ -33,8 +34,8 @@ func threeSyncs(t *testing.T) (disk *vfs.Mem, path string, at []int64) {
 	return disk, filepath.Join(testDir, segment{}.name()), at
 }
 
-func rewrite(t *testing.T, path string, data []byte) *vfs.Mem {
-	disk := vfs.NewMem()
+func rewrite(t *testing.T, path string, data []byte) *testfs.Mem {
+	disk := testfs.NewMem()
 	must(t, disk.MkdirAll(testDir, 0o700))
 	f, err := disk.Create(path)
 	must(t, err)
@@ -152,7 +153,7 @@ func TestLostSectors(t *testing.T) {
 // synced entries must still exist.
 func TestPowerCuts(t *testing.T) {
 	for seed := range int64(20) {
-		disk := vfs.NewMem()
+		disk := testfs.NewMem()
 		w, err := create(disk, testDir, testMetadata, Options{SegmentBytes: 3000})
 		must(t, err)
 		synced := uint64(0)
@@ -184,7 +185,7 @@ func TestPowerCuts(t *testing.T) {
 // would prove that the lost data had been synced, and the log would be refused as corrupt.
 func TestValueThatLooksLikeALog(t *testing.T) {
 	for shift := range 8 { // frames start at multiples of 8, but the value can start anywhere
-		disk := vfs.NewMem()
+		disk := testfs.NewMem()
 		w, err := create(disk, testDir, testMetadata, Options{SegmentBytes: 64 << 10})
 		must(t, err)
 		for index := uint64(1); index <= 3; index++ {

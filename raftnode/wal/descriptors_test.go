@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // scarce is a disk on which only a limited number of files can be open at the same time.
@@ -71,7 +72,7 @@ func (s *scarce) SyncDir(name string) error {
 
 // TestFewDescriptors checks that the log can start new segments if only two files can be open: the current segment and the next one.
 func TestFewDescriptors(t *testing.T) {
-	disk := &scarce{FS: vfs.NewMem()}
+	disk := &scarce{FS: testfs.NewMem()}
 	must(t, Bootstrap(disk.FS, "wal", &walpb.Metadata{}, BootstrapState{}))
 	rec, err := Load(disk.FS, "wal")
 	must(t, err)

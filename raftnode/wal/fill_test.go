@@ -7,8 +7,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -17,7 +17,7 @@ import (
 // use.
 func TestSpaceIsFilledBeforeItIsUsed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := testfs.NewMem()
 		options := Options{SegmentBytes: 3*fillBytes + fillBytes/2}
 		w, err := create(fsys, "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))}, options)
 		must(t, err)
@@ -53,7 +53,7 @@ func TestSpaceIsFilledBeforeItIsUsed(t *testing.T) {
 // The log writes no zeroes to the next segment while it receives few entries, as after most starts.
 func TestIdleLogFillsNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		w, err := create(vfs.NewMem(), "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))}, Options{})
+		w, err := create(testfs.NewMem(), "/wal", testMetadata, Options{})
 		must(t, err)
 		defer w.Close()
 		entry := &raftpb.Entry{Index: new(uint64(1)), Term: new(uint64(1)), Data: make([]byte, 30<<10)}
@@ -71,7 +71,7 @@ func TestIdleLogFillsNothing(t *testing.T) {
 // Zeroes after a large write would double the amount that its sync waits for. The next small write gets them.
 func TestLargeWriteFillsNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		w, err := create(vfs.NewMem(), "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))},
+		w, err := create(testfs.NewMem(), "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))},
 			Options{SegmentBytes: 16 * fillBytes})
 		must(t, err)
 		defer w.Close()

@@ -7,11 +7,12 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // segmentBytes returns the content of the only segment of a new log.
 func segmentBytes(f *testing.F) []byte {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	id := uint64(7)
 	if err := Bootstrap(disk, "wal", &walpb.Metadata{NodeID: &id, ClusterID: &id}, BootstrapState{}); err != nil {
 		f.Fatal(err)
@@ -57,7 +58,7 @@ func FuzzRecord(f *testing.F) {
 }
 
 func open(t *testing.T, content []byte) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	must(t, disk.MkdirAll("wal", 0o700))
 	path := filepath.Join("wal", segment{}.name())
 	must(t, vfs.WriteFile(disk, path+tempSuffix, path, content))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // TestIDAfterCrash stops Bootstrap at every step. The database must never belong to a log that does not exist, because an earlier release might
@@ -16,13 +17,13 @@ func TestIDAfterCrash(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		complete := false
 		for step := 0; !complete; step++ {
-			disk, database := vfs.NewMem(), filepath.Dir(testDir)
+			disk, database := testfs.NewMem(), filepath.Dir(testDir)
 			must(t, disk.MkdirAll(database, 0o700))
 			if replaced {
 				must(t, SaveID(disk, database, &walpb.Metadata{LogID: new(uint64(1))}))
 			}
-			faulty := vfs.NewFaulty(disk)
-			faulty.Inject(vfs.Rule{Ops: vfs.OpAny, Skip: step, Err: syscall.EIO})
+			faulty := testfs.NewFaulty(disk)
+			faulty.Inject(testfs.Rule{Ops: testfs.OpAny, Skip: step, Err: syscall.EIO})
 			complete = Bootstrap(faulty, testDir, testMetadata, BootstrapState{Database: database}) == nil
 			for name, disk := range map[string]vfs.FS{"killed": disk, "without power": disk.CrashClone(int64(step))} {
 				name = fmt.Sprintf("%s at step %d, replaced %v", name, step, replaced)

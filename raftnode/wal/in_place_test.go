@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -39,7 +39,7 @@ func TestWhenDisplacementIsNoticed(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				var displaced error
 				options := Options{SegmentBytes: segmentBytes, InPlace: func(string) error { return displaced }}
-				w, err := create(vfs.NewMem(), testDir, testMetadata, options)
+				w, err := create(testfs.NewMem(), testDir, testMetadata, options)
 				must(t, err)
 				defer w.Close()
 				must(t, write(w, 1))

@@ -9,14 +9,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // The reader must return exactly the committed entries, even if new leaders replace uncommitted ones while it reads.
 func TestReaderReturnsCommittedEntries(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 1))
-		w, err := create(vfs.NewMem(), testDir, testMetadata, Options{SegmentBytes: 2048})
+		w, err := create(testfs.NewMem(), testDir, testMetadata, Options{SegmentBytes: 2048})
 		must(t, err)
 		want := []string{""} // the committed entries by index; there is no entry 0
 		term, last, commit := uint64(1), uint64(0), uint64(0)
@@ -72,7 +72,7 @@ func TestReaderReturnsCommittedEntries(t *testing.T) {
 }
 
 func TestReaderOfReleasedEntries(t *testing.T) {
-	w, err := create(vfs.NewMem(), testDir, testMetadata, Options{SegmentBytes: 2048})
+	w, err := create(testfs.NewMem(), testDir, testMetadata, Options{SegmentBytes: 2048})
 	must(t, err)
 	defer w.Close()
 	write := func(from, to uint64) {
@@ -131,7 +131,7 @@ func TestReaderOfEntriesThatASnapshotReplaced(t *testing.T) {
 		{"beyond the index of the snapshot", 25},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			w, err := create(vfs.NewMem(), testDir, testMetadata, Options{})
+			w, err := create(testfs.NewMem(), testDir, testMetadata, Options{})
 			must(t, err)
 			defer w.Close()
 			for i := uint64(1); i <= test.last; i++ {

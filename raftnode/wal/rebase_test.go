@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // crashingFS simulates a crash: after a number of changes to the directory, all further ones fail.
@@ -48,7 +49,7 @@ func (f *crashingFS) Remove(path string) error {
 func TestRebase(t *testing.T) {
 	for crash := range 8 {
 		t.Run(fmt.Sprintf("after %d steps", crash), func(t *testing.T) {
-			disk := vfs.NewMem()
+			disk := testfs.NewMem()
 			must(t, Bootstrap(disk, testDir, testMetadata, BootstrapState{}))
 			fsys := &crashingFS{FS: disk, left: 100}
 			w, _, err := Open(fsys, testDir, Options{SegmentBytes: 4096})

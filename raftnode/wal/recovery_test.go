@@ -14,12 +14,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // script is the state of one datadriven file.
 type script struct {
 	t    *testing.T
-	disk *vfs.Mem
+	disk *testfs.Mem
 	log  *WAL
 }
 
@@ -60,7 +61,7 @@ func TestRecovery(t *testing.T) {
 func (s *script) run(d *datadriven.TestData) (string, error) {
 	switch d.Cmd {
 	case "bootstrap":
-		s.disk = vfs.NewMem()
+		s.disk = testfs.NewMem()
 		var st BootstrapState
 		for _, arg := range d.CmdArgs {
 			if arg.Key != "members" {
@@ -202,7 +203,7 @@ func (s *script) files() (string, error) {
 // The log alone is not enough to rebuild the state if a snapshot from the leader has replaced a part of it.
 func TestLoadForWithReplacedEntries(t *testing.T) {
 	for _, next := range []uint64{20, 21} { // index of the last entry after the snapshot, if any
-		disk := vfs.NewMem()
+		disk := testfs.NewMem()
 		w, err := create(disk, testDir, testMetadata, Options{})
 		must(t, err)
 		for i := uint64(1); i <= 25; i++ {
@@ -228,13 +229,13 @@ func TestLoadForWithReplacedEntries(t *testing.T) {
 func TestFailedDirectorySync(t *testing.T) {
 	for _, undone := range []bool{true, false} { // whether the new segment can lose its name again
 		for seed := range int64(20) {
-			disk := vfs.NewMem()
-			faulty := vfs.NewFaulty(disk)
+			disk := testfs.NewMem()
+			faulty := testfs.NewFaulty(disk)
 			w, err := create(faulty, testDir, testMetadata, Options{SegmentBytes: 1000})
 			must(t, err)
-			faulty.Inject(vfs.Rule{Ops: vfs.OpSyncDir, Err: syscall.EIO})
+			faulty.Inject(testfs.Rule{Ops: testfs.OpSyncDir, Err: syscall.EIO})
 			if !undone {
-				faulty.Inject(vfs.Rule{Ops: vfs.OpRename, Skip: 1, Err: syscall.EIO})
+				faulty.Inject(testfs.Rule{Ops: testfs.OpRename, Skip: 1, Err: syscall.EIO})
 			}
 			must(t, w.Append(hardState(1, 0xa, 0), []*raftpb.Entry{entry(1, 1, strings.Repeat("x", 1000))}, nil))
 			if err := w.Sync(); !errors.Is(err, syscall.EIO) {

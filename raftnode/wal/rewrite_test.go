@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 var firstSegment = filepath.Join(testDir, segment{}.name())
@@ -19,7 +20,7 @@ var firstSegment = filepath.Join(testDir, segment{}.name())
 // cachedDisk has a cache for the first segment, which behaves like that of Linux: after a failed sync, the data remains
 // readable, but no later sync writes it.
 type cachedDisk struct {
-	*vfs.Mem
+	*testfs.Mem
 	lost    []cachedWrite // readable, but not on the disk
 	dirty   []cachedWrite // waits for the next sync
 	syncErr error         // the result of all syncs
@@ -91,7 +92,7 @@ func syncEntry(w *WAL, index uint64) error {
 // afterFailedSync returns a log whose entries 1 and 2 are durable, and whose entry 3 is only in the cache. If marks is
 // false, the log has none, like that of etcd.
 func afterFailedSync(t *testing.T, marks bool) *cachedDisk {
-	disk := &cachedDisk{Mem: vfs.NewMem()}
+	disk := &cachedDisk{Mem: testfs.NewMem()}
 	w, err := create(disk, testDir, testMetadata, cachedOptions)
 	must(t, err)
 	for index := uint64(1); index <= 3; index++ {

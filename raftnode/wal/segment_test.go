@@ -10,12 +10,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // readSegment returns the number of zeroes at the end of a segment instead of the zeroes themselves. It must return all other zeroes, even
 // in a buffer that contains old data.
 func TestReadSegment(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := testfs.NewMem()
 	buf := bytes.Repeat([]byte{0xff}, 7*readBytes)
 	for _, c := range []struct {
 		size   int
@@ -58,7 +59,7 @@ func TestReadSegment(t *testing.T) {
 
 // A value that consists of zeroes can be directly before the zeroes at the end of the file. It must be read completely.
 func TestValueOfZeroesAtTheEnd(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := testfs.NewMem()
 	w, err := create(fsys, testDir, testMetadata)
 	must(t, err)
 	value := string(make([]byte, 3*readBytes))
@@ -76,7 +77,7 @@ func TestValueOfZeroesAtTheEnd(t *testing.T) {
 // A full segment can end with a value that consists of zeroes. A reader must not mistake these zeroes for unused space, and report the
 // segment as corrupt.
 func TestValueOfZeroesAtTheEndOfAFullSegment(t *testing.T) {
-	w, err := create(vfs.NewMem(), testDir, testMetadata, Options{SegmentBytes: readBytes})
+	w, err := create(testfs.NewMem(), testDir, testMetadata, Options{SegmentBytes: readBytes})
 	must(t, err)
 	value := string(make([]byte, 3*readBytes))
 	must(t, w.Append(nil, []*raftpb.Entry{entry(1, 1, value)}, nil))
@@ -137,7 +138,7 @@ func TestOnlyUnfinishedSegmentsAreRemoved(t *testing.T) {
 		"0.tmp": true, "1.tmp": true, name + ".tmp": true,
 		"notes.tmp": false, "10.tmp": false, name + ".copy.tmp": false, name: false,
 	} {
-		fsys := vfs.NewMem()
+		fsys := testfs.NewMem()
 		if err := errors.Join(fsys.MkdirAll("wal", 0o700), vfs.WriteFile(fsys, "wal/new", "wal/"+file, nil),
 			removeTemps(fsys, "wal")); err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -43,7 +44,7 @@ func appendUntil(t *testing.T, w *WAL, first, last uint64) {
 // On a small disk, the log uses small segments. Before the disk is full, it deletes the segments that only other members need.
 func TestSmallDisk(t *testing.T) {
 	const diskBytes = 100 << 20
-	fsys := vfs.NewMem()
+	fsys := testfs.NewMem()
 	must(t, Bootstrap(fsys, testDir, testMetadata, BootstrapState{}))
 	options := meteredDisk(fsys, diskBytes)
 	w, _, err := Open(fsys, testDir, options)
@@ -76,7 +77,7 @@ func TestSmallDisk(t *testing.T) {
 
 // If a log is moved from a large disk to a small one, it releases the space that was allocated in advance.
 func TestMovedToASmallDisk(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := testfs.NewMem()
 	w, err := create(fsys, testDir, testMetadata)
 	must(t, err)
 	appendUntil(t, w, 1, 20)
@@ -96,7 +97,7 @@ func TestMovedToASmallDisk(t *testing.T) {
 func TestWriteWaitsForSpace(t *testing.T) {
 	for _, recovers := range []bool{true, false} {
 		virtual.Test(t, func(t *testing.T) {
-			fsys := vfs.NewFaulty(vfs.NewMem())
+			fsys := testfs.NewFaulty(testfs.NewMem())
 			must(t, Bootstrap(fsys, testDir, testMetadata, BootstrapState{}))
 			w, _, err := Open(fsys, testDir, Options{SegmentBytes: 1000})
 			must(t, err)
@@ -110,7 +111,7 @@ func TestWriteWaitsForSpace(t *testing.T) {
 			})
 			must(t, w.Append(nil, []*raftpb.Entry{entry(1, 1, "synced")}, nil))
 			must(t, w.Sync())
-			fsys.Inject(vfs.Rule{Ops: vfs.OpWrite | vfs.OpPreallocate, Err: syscall.ENOSPC, Short: 100})
+			fsys.Inject(testfs.Rule{Ops: testfs.OpWrite | testfs.OpPreallocate, Err: syscall.ENOSPC, Short: 100})
 			ended := make(chan error, 1)
 			go func() {
 				ended <- errors.Join(w.Append(nil, []*raftpb.Entry{entry(1, 2, strings.Repeat("x", 2000))}, nil), w.Sync())
@@ -142,7 +143,7 @@ func TestWriteWaitsForSpace(t *testing.T) {
 
 // A log can be opened on a full disk, even if its last write is torn. It accepts entries that fit into its last segment.
 func TestOpenOnAFullDisk(t *testing.T) {
-	fsys := vfs.NewFaulty(vfs.NewMem())
+	fsys := testfs.NewFaulty(testfs.NewMem())
 	w, err := create(fsys, testDir, testMetadata)
 	must(t, err)
 	appendUntil(t, w, 1, 3)
@@ -153,8 +154,8 @@ func TestOpenOnAFullDisk(t *testing.T) {
 	must(t, err)
 	_, err = f.WriteAt([]byte{1, 2, 3}, torn+sectorBytes*4) // as after a write whose first sectors were lost
 	must(t, errors.Join(err, f.Close()))
-	fsys.Inject(vfs.Rule{Ops: vfs.OpPreallocate, Err: syscall.ENOSPC})
-	fsys.Inject(vfs.Rule{Ops: vfs.OpWrite, Match: "*" + brokenSuffix, Err: syscall.ENOSPC})
+	fsys.Inject(testfs.Rule{Ops: testfs.OpPreallocate, Err: syscall.ENOSPC})
+	fsys.Inject(testfs.Rule{Ops: testfs.OpWrite, Match: "*" + brokenSuffix, Err: syscall.ENOSPC})
 	w, rec, err := Open(fsys, testDir)
 	must(t, err)
 	if len(rec.Entries) != 3 || !strings.Contains(rec.Repaired, "no room for a copy") {
@@ -169,9 +170,9 @@ func TestOpenOnAFullDisk(t *testing.T) {
 
 // On a full disk, the log must not create a file at every sync only to find that there is no space for it.
 func TestNoAttemptsOnAFullDisk(t *testing.T) {
-	fsys := vfs.NewFaulty(vfs.NewMem())
+	fsys := testfs.NewFaulty(testfs.NewMem())
 	must(t, Bootstrap(fsys, testDir, testMetadata, BootstrapState{}))
-	fsys.Inject(vfs.Rule{Ops: vfs.OpOpen, Match: "*" + tempSuffix, Err: errors.New("a file was created")})
+	fsys.Inject(testfs.Rule{Ops: testfs.OpOpen, Match: "*" + tempSuffix, Err: errors.New("a file was created")})
 	var reported error
 	var free atomic.Int64
 	w, _, err := Open(fsys, testDir, Options{
@@ -195,7 +196,7 @@ func TestNoAttemptsOnAFullDisk(t *testing.T) {
 // Another program fills the disk. The prepared segment gives its space back, and is still good for the log.
 func TestPreparedSegmentGivesWay(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := testfs.NewMem()
 		must(t, Bootstrap(fsys, testDir, testMetadata, BootstrapState{}))
 		const leastSegmentBytes, segmentBytes, diskBytes = 1 << 20, 4 << 20, 1 << 30
 		var taken atomic.Int64
@@ -263,7 +264,7 @@ func (f *forgetfulFile) Datasync() error {
 // A sync that finds the disk full waits for space, and does not trust that the kernel still has the data.
 func TestSyncWaitsForSpace(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		disk := forgetful{vfs.NewMem(), new(atomic.Bool)}
+		disk := forgetful{testfs.NewMem(), new(atomic.Bool)}
 		must(t, Bootstrap(disk, testDir, testMetadata, BootstrapState{}))
 		w, _, err := Open(disk, testDir, Options{NoFill: true})
 		must(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 const testDir = "data/wal"
@@ -79,11 +80,11 @@ func create(fsys vfs.FS, dir string, md *walpb.Metadata, options ...Options) (*W
 }
 
 func TestFailedSyncIsFinal(t *testing.T) {
-	disk := vfs.NewFaulty(vfs.NewMem())
+	disk := testfs.NewFaulty(testfs.NewMem())
 	w, err := create(disk, testDir, testMetadata)
 	must(t, err)
 	must(t, w.Append(nil, []*raftpb.Entry{entry(1, 1, "a")}, nil))
-	disk.Inject(vfs.Rule{Ops: vfs.OpSync, Match: "*.wal", Times: 1, Err: syscall.EIO})
+	disk.Inject(testfs.Rule{Ops: testfs.OpSync, Match: "*.wal", Times: 1, Err: syscall.EIO})
 	if err := w.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("got %v", err)
 	}
@@ -101,9 +102,9 @@ func TestFailedSyncIsFinal(t *testing.T) {
 
 // TestFullDisk checks that the log does not fail if there is no space for the next segment, as long as the current one can grow.
 func TestFullDisk(t *testing.T) {
-	disk := vfs.NewFaulty(vfs.NewMem())
+	disk := testfs.NewFaulty(testfs.NewMem())
 	must(t, Bootstrap(disk, testDir, testMetadata, BootstrapState{}))
-	disk.Inject(vfs.Rule{Ops: vfs.OpPreallocate, Match: "*.tmp", Err: syscall.ENOSPC})
+	disk.Inject(testfs.Rule{Ops: testfs.OpPreallocate, Match: "*.tmp", Err: syscall.ENOSPC})
 	w, _, err := Open(disk, testDir, Options{SegmentBytes: 1000})
 	must(t, err)
 	for i := range uint64(10) {
@@ -154,7 +155,7 @@ func TestEncodingMatchesProtobuf(t *testing.T) {
 }
 
 func TestAppendDoesNotAllocate(t *testing.T) {
-	w, err := create(vfs.NewMem(), testDir, testMetadata, Options{NoSync: true})
+	w, err := create(testfs.NewMem(), testDir, testMetadata, Options{NoSync: true})
 	must(t, err)
 	defer w.Close()
 	ents := []*raftpb.Entry{entry(1, 1, strings.Repeat("x", 500))}

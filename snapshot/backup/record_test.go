@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // steppedStore calls before ahead of each access to a single object.
@@ -51,7 +52,7 @@ func oneBackup(t *testing.T) func() backup.Store {
 	objects, err := original.List(t.Context())
 	must(t, err)
 	return func() backup.Store {
-		store := backup.NewDirectory(vfs.NewMem(), "/repository")
+		store := backup.NewDirectory(testfs.NewMem(), "/repository")
 		for _, o := range objects {
 			in, err := original.Get(t.Context(), o.Name)
 			content := readAll(t, in, err)

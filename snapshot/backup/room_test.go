@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // huge is a source whose database is larger than every disk.
@@ -26,8 +26,8 @@ func (hugeImage) Size() int64 { return 1 << 60 }
 func TestNoUploadWithoutRoomToVerify(t *testing.T) {
 	m := newMember(t)
 	m.write("a=1")
-	disk := vfs.NewFaulty(vfs.NewMem())
-	disk.Inject(vfs.Rule{Ops: vfs.OpOpen, Match: ".part-*-full-*", Err: errors.New("the upload began")})
+	disk := testfs.NewFaulty(testfs.NewMem())
+	disk.Inject(testfs.Rule{Ops: testfs.OpOpen, Match: ".part-*-full-*", Err: errors.New("the upload began")})
 	o := m.options(backup.NewRepository(backup.NewDirectory(disk, "/backups")), backup.Full)
 	o.Source = huge{o.Source}
 	if _, err := backup.Run(t.Context(), o); !errors.Is(err, backup.ErrNoRoom) {

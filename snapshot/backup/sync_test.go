@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // TestFailedDirectorySync lets each sync of the repository's directory fail once, first while a backup is written and then while it is
@@ -19,8 +20,8 @@ func TestFailedDirectorySync(t *testing.T) {
 	m := newMember(t)
 	m.write("a=1")
 	for step, done := 0, false; !done; step++ {
-		disk := vfs.NewMem()
-		faulty := vfs.NewFaulty(disk)
+		disk := testfs.NewMem()
+		faulty := testfs.NewFaulty(disk)
 		r := backup.NewRepository(backup.NewDirectory(faulty, dir))
 		check := func(when string) {
 			t.Helper()
@@ -35,7 +36,7 @@ func TestFailedDirectorySync(t *testing.T) {
 				}
 			}
 		}
-		faulty.Inject(vfs.Rule{Ops: vfs.OpSyncDir, Skip: step, Times: 1, Err: syscall.EIO})
+		faulty.Inject(testfs.Rule{Ops: testfs.OpSyncDir, Skip: step, Times: 1, Err: syscall.EIO})
 		o := m.options(r, backup.Full)
 		manifest, err := backup.Run(t.Context(), o)
 		check("backup")
@@ -70,7 +71,7 @@ func (s forgetful) Put(ctx context.Context, name string, expected int64, write f
 func TestManifestWithUnknownOutcome(t *testing.T) {
 	m := newMember(t)
 	m.write("a=1")
-	r := backup.NewRepository(forgetful{backup.NewDirectory(vfs.NewMem(), "/backups")})
+	r := backup.NewRepository(forgetful{backup.NewDirectory(testfs.NewMem(), "/backups")})
 	if _, err := backup.Run(t.Context(), m.options(r, backup.Full)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatal(err)
 	}

@@ -3,7 +3,7 @@
 //
 // # A worked example
 //
-// A Recorder is a vfs.Mem that keeps a copy of itself after every change:
+// A Recorder is a testfs.Mem that keeps a copy of itself after every change:
 //
 //	disk := NewRecorder()
 //	wal.Bootstrap(disk, "wal", metadata, wal.BootstrapState{})
@@ -24,7 +24,8 @@
 //		}
 //	}
 //
-// Seed 0 loses everything that was not synced. Seed 1 loses nothing. vfs.Mem.CrashClone describes what the other seeds do.
+// Seed 0 loses everything that was not synced. Seed 1 loses nothing. testfs.Mem.CrashClone describes what the other
+// seeds do.
 //
 // The bbolt file of a member is not written through internal/vfs. kill_test.go tests it by killing real processes.
 package crash

@@ -7,23 +7,24 @@ import (
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // Recorder is a disk in memory that keeps a copy of each of its states. It is safe for concurrent use.
 type Recorder struct {
 	vfs.FS
-	disk *vfs.Mem
+	disk *testfs.Mem
 
 	mu     sync.Mutex
-	ops    []string   // descriptions of the operations that may have changed the disk
-	states []*vfs.Mem // states[n] is the disk after n operations, just before the next one
+	ops    []string      // descriptions of the operations that may have changed the disk
+	states []*testfs.Mem // states[n] is the disk after n operations, just before the next one
 }
 
 // record returns a Recorder that starts with the given disk, and changes it.
-func record(disk *vfs.Mem) *Recorder {
-	observed := vfs.NewFaulty(disk)
+func record(disk *testfs.Mem) *Recorder {
+	observed := testfs.NewFaulty(disk)
 	r := &Recorder{FS: observed, disk: disk}
-	observed.Observe(vfs.OpAny&^(vfs.OpRead|vfs.OpReadDir|vfs.OpStat), func(verb, path string) {
+	observed.Observe(testfs.OpAny&^(testfs.OpRead|testfs.OpReadDir|testfs.OpStat), func(verb, path string) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.ops, r.states = append(r.ops, verb+" "+path), append(r.states, disk.Clone())
@@ -42,7 +43,7 @@ func (r *Recorder) Now() int {
 // are recorded after the call of Recorder.Cuts are not included.
 type Cuts struct {
 	ops    []string
-	states []*vfs.Mem // one more than ops
+	states []*testfs.Mem // one more than ops
 	at     int
 }
 
@@ -76,7 +77,7 @@ func (c *Cuts) Next() bool {
 
 // Disk builds one of the disks that a power cut at this point may leave. The seed selects which unsynced changes
 // survive: none with seed 0, and all with seed 1. Everything on the returned disk is durable.
-func (c *Cuts) Disk(seed uint64) *vfs.Mem {
+func (c *Cuts) Disk(seed uint64) *testfs.Mem {
 	if seed <= 1 {
 		return c.states[c.at].CrashClone(-int64(seed))
 	}

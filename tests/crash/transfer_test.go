@@ -23,6 +23,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -144,7 +145,7 @@ func transfers(t *testing.T, seed uint64) *receivingMember {
 	m.acknowledged, m.indexes = []int{m.disk.Now()}, []uint64{0}
 
 	from := discard{make(chan bool, 10)}
-	sender, stopSender := startTransport(t, network, 1, vfs.NewMem(), from)
+	sender, stopSender := startTransport(t, network, 1, testfs.NewMem(), from)
 	receiver, stopReceiver := startTransport(t, network, 2, m.disk, m)
 	sender.AddPeer(2, []string{"http://m2:2380"})
 	receiver.AddPeer(1, []string{"http://m1:2380"})

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 func must(t testing.TB, err error) {
@@ -62,7 +62,7 @@ func newTally() *tally { return &tally{seen: map[tried]bool{}} }
 
 // disk simulates a power cut and returns the resulting disk. Several results are possible, and choice selects one. If a disk with the same
 // contents was already checked for the same acknowledged steps, disk returns nil.
-func (y *tally) disk(c *Cuts, choice, run uint64, acknowledged int) *vfs.Mem {
+func (y *tally) disk(c *Cuts, choice, run uint64, acknowledged int) *testfs.Mem {
 	disk, hash := c.Disk(choice), sha256.New()
 	writeTree(hash, disk, ".", y.buffer[:])
 	y.built++
@@ -75,7 +75,7 @@ func (y *tally) disk(c *Cuts, choice, run uint64, acknowledged int) *vfs.Mem {
 }
 
 // writeTree writes the names and the contents of everything in a directory. A disk in memory never fails to read them.
-func writeTree(w io.Writer, disk *vfs.Mem, dir string, buffer []byte) {
+func writeTree(w io.Writer, disk *testfs.Mem, dir string, buffer []byte) {
 	entries, _ := disk.ReadDir(dir)
 	for _, e := range entries {
 		path := dir + "/" + e.Name()
@@ -94,7 +94,7 @@ func writeTree(w io.Writer, disk *vfs.Mem, dir string, buffer []byte) {
 
 // recorderWith returns a Recorder whose disk has a durable directory.
 func recorderWith(t testing.TB, dir string) *Recorder {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	must(t, disk.MkdirAll(dir, 0o700))
 	return record(disk.CrashClone(-1))
 }

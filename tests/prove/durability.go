@@ -206,7 +206,7 @@ func durabilityMutations() []mutation {
 		old:     "if err == nil || replaces {",
 		mutated: "if err == nil || replaces || true {",
 		tests: []suite{
-			{"internal/vfs", "TestFailedDirectorySync"},
+			{"tests/support/testfs", "TestFailedDirectorySync"},
 			{"raftnode/transport", "TestSnapshotThatFails"},
 			{"snapshot", "TestRestoreCannotSync"},
 		},

@@ -140,9 +140,9 @@
 //
 // # The simulated disks
 //
-// There are three. vfs.Mem can be cloned after each operation, but bbolt needs real files. On these, package machine
-// undoes the unsynced writes of the log. Only its page cache also loses pages of the database. For that it keeps a copy
-// of every file in memory, so local clusters, which may have a user's data, do without it.
+// There are three. testfs.Mem can be cloned after each operation, but bbolt needs real files. On these, package machine
+// undoes the unsynced writes of the log. Only package pagecache also loses pages of the database. For that it keeps a
+// copy of every file in memory, so local clusters, which may have a user's data, do without it.
 //
 // The page cache sees each commit and whether its syncs are enabled, but not bbolt's system calls. It assumes that such
 // a commit syncs its pages before it writes the meta page, and syncs again afterwards. If bbolt itself left out one of

@@ -9,6 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // The data of a member with --wal-dir cannot be set aside in one step. While a part of its log is left, there must be a note, so that the
@@ -26,8 +27,8 @@ func TestSettingAsideIsInterrupted(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		disk := vfs.NewFaulty(vfs.OS{})
-		disk.Inject(vfs.Rule{Ops: vfs.OpAny, Skip: failing, Err: errors.New("the power failed")})
+		disk := testfs.NewFaulty(vfs.OS{})
+		disk.Inject(testfs.Rule{Ops: testfs.OpAny, Skip: failing, Err: errors.New("the power failed")})
 		_, err := d.setMemberAside(disk, "removed")
 		left, findErr := vfs.Find(d.WAL, "*.wal")
 		note, noteErr := d.ReadNote()

@@ -6,15 +6,15 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // A crash has kept an entry of term 3, and lost the hard state after it. The terms of a log must never go back.
 func TestForcedChangesHaveTheTermOfTheLastEntry(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := testfs.NewMem()
 	metadata := &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(1))}
 	if err := wal.Bootstrap(disk, "wal", metadata, wal.BootstrapState{}); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -21,7 +22,7 @@ func TestRestartWaitsForSpace(t *testing.T) {
 		cfg := config.Default()
 		cfg.DataDir = t.TempDir()
 		cfg.Complete()
-		files := vfs.NewFaulty(vfs.OS{})
+		files := testfs.NewFaulty(vfs.OS{})
 		startWithin := func(patience time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
@@ -40,7 +41,7 @@ func TestRestartWaitsForSpace(t *testing.T) {
 		if err := startWithin(time.Second); err != nil {
 			t.Fatal(err)
 		}
-		files.Inject(vfs.Rule{Ops: vfs.OpWrite, Match: "*.wal", Err: syscall.ENOSPC})
+		files.Inject(testfs.Rule{Ops: testfs.OpWrite, Match: "*.wal", Err: syscall.ENOSPC})
 		time.AfterFunc(time.Minute, files.Clear)
 		if err := startWithin(10 * time.Second); !vfs.IsFull(err) {
 			t.Errorf("a start that was cancelled on a full disk: %v", err)

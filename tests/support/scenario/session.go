@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/audit"
 )
 
 const (
@@ -36,7 +36,7 @@ type Session struct {
 	cancel       context.CancelFunc
 	dir          string
 	cluster      *localcluster.Cluster
-	audit        fleet.Audit
+	audit        audit.Audit
 	releasePorts func()
 	logs         proc.Buffer
 	background   sync.WaitGroup

@@ -24,7 +24,7 @@ type Stage struct {
 	Etcdutl string
 	// Like gives members of Upkeep the flag --like=etcd.
 	Like bool
-	// Audited makes a script fail if fleet.Audit finds a fault of its virtual members.
+	// Audited makes a script fail if audit.Audit finds a fault of its virtual members.
 	Audited bool
 	// Flags are passed to every member, before those of the script.
 	Flags []string

@@ -1,4 +1,4 @@
-package machine
+package pagecache
 
 import (
 	"bytes"
@@ -12,12 +12,13 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/vfs"
+	"github.com/upkeep-kv/upkeep/harness/machine"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // audits ask what a power cut would leave, without cutting the power. So a missing sync shows when the mistake is made,
-// and not only if a cut happens to hit it. The lock of the pageCache guards the fields.
+// and not only if a cut happens to hit it. The lock of the Cache guards the fields.
 type audits struct {
 	report      func(error) // nil if there are no audits
 	tears, acks sampler
@@ -35,10 +36,10 @@ func (s *sampler) takes() bool {
 }
 
 // audited reports whether audits are wanted and the machine has power.
-func (c *pageCache) audited() bool { return c != nil && c.audits.report != nil && !c.off.Load() }
+func (c *Cache) audited() bool { return c.audits.report != nil && !c.off.Load() }
 
-// auditRename checks that a file is synced before it gets another name.
-func (c *pageCache) auditRename(from, to string) {
+// Renaming checks that a file is synced before it gets another name.
+func (c *Cache) Renaming(from, to string) {
 	if !c.audited() {
 		return
 	}
@@ -49,15 +50,15 @@ func (c *pageCache) auditRename(from, to string) {
 	}
 }
 
-// auditReplacedLocked is auditRename for code that renames real files, such as a defragmentation. The next sync of the
+// auditReplacedLocked is Renaming for code that renames real files, such as a defragmentation. The next sync of the
 // directory shows which names have passed to another file.
-func (c *pageCache) auditReplacedLocked(dir string, before, after map[string]*inode) {
+func (c *Cache) auditReplacedLocked(dir string, before, after map[string]*inode) {
 	if n := after["db"]; c.audited() && n != nil && before["db"] != nil && before["db"] != n {
 		c.auditSyncedLocked(n, filepath.Join(dir, "db"))
 	}
 }
 
-func (c *pageCache) auditSyncedLocked(n *inode, name string) {
+func (c *Cache) auditSyncedLocked(n *inode, name string) {
 	if n.isDir() || n.clean {
 		return
 	}
@@ -71,8 +72,8 @@ func (c *pageCache) auditSyncedLocked(n *inode, name string) {
 }
 
 // auditTearLocked checks that the log can be read if a sync of n loses some of the pages in part.
-func (c *pageCache) auditTearLocked(n *inode, changed span, part content) {
-	if !c.audited() || changed == wholeFile || changed.from/pageBytes >= (changed.to-1)/pageBytes {
+func (c *Cache) auditTearLocked(n *inode, changed machine.Span, part content) {
+	if !c.audited() || changed == machine.WholeFile || changed.From/pageBytes >= (changed.To-1)/pageBytes {
 		return
 	}
 	if !slices.Contains(slices.Collect(maps.Values(c.segmentsLocked())), n) || !c.audits.tears.takes() {
@@ -85,8 +86,11 @@ func (c *pageCache) auditTearLocked(n *inode, changed span, part content) {
 	}
 }
 
-// auditPromises checks that votes and entries are on the disk when the member tells others about them.
-func (c *pageCache) auditPromises(messages []*raftpb.Message) {
+// Sending checks that votes and entries are on the disk when the member tells others about them.
+func (c *Cache) Sending(messages []*raftpb.Message) {
+	if !c.audited() {
+		return
+	}
 	for _, m := range messages {
 		if !m.GetReject() && (votesFor(m) != raft.None || m.GetType() == raftpb.MsgAppResp) {
 			if err := c.checkPromise(m); err != nil {
@@ -108,7 +112,7 @@ func votesFor(m *raftpb.Message) uint64 {
 	return raft.None
 }
 
-func (c *pageCache) checkPromise(m *raftpb.Message) error {
+func (c *Cache) checkPromise(m *raftpb.Message) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	isVote := votesFor(m) != raft.None
@@ -131,7 +135,7 @@ func (c *pageCache) checkPromise(m *raftpb.Message) error {
 }
 
 // segmentsLocked returns the files of the log whose names are durable.
-func (c *pageCache) segmentsLocked() map[string]*inode {
+func (c *Cache) segmentsLocked() map[string]*inode {
 	member := c.root.entries["member"]
 	if member == nil || member.entries["wal"] == nil {
 		return nil
@@ -142,8 +146,8 @@ func (c *pageCache) segmentsLocked() map[string]*inode {
 }
 
 // loadLogLocked reads the synced log. If torn is not nil, this file has the content left instead.
-func (c *pageCache) loadLogLocked(torn *inode, left content) (*wal.Recovered, error) {
-	image := vfs.NewMem()
+func (c *Cache) loadLogLocked(torn *inode, left content) (*wal.Recovered, error) {
+	image := testfs.NewMem()
 	if err := image.MkdirAll("/wal", 0o700); err != nil {
 		return nil, err
 	}

@@ -1,10 +1,12 @@
-package vfs
+package testfs
 
 import (
 	"io"
 	"io/fs"
 	"path/filepath"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // Op is a set of operations that Faulty can make fail.
@@ -50,7 +52,7 @@ type Rule struct {
 // Faulty is a file system that passes all operations to another FS, except for those that must fail
 // according to its rules.
 type Faulty struct {
-	under FS
+	under vfs.FS
 	mu    sync.Mutex
 	rules []*Rule
 	count int
@@ -60,9 +62,9 @@ type Faulty struct {
 }
 
 // NewFaulty returns a Faulty without rules, which passes all operations to fs.
-func NewFaulty(fs FS) *Faulty { return &Faulty{under: fs} }
+func NewFaulty(fs vfs.FS) *Faulty { return &Faulty{under: fs} }
 
-var _ FS = (*Faulty)(nil)
+var _ vfs.FS = (*Faulty)(nil)
 
 // Inject adds a rule. If several rules match, the first one added applies.
 func (f *Faulty) Inject(r Rule) {
@@ -135,7 +137,7 @@ func (f *Faulty) fail(op Op, verb, path string) error {
 	return nil
 }
 
-func (f *Faulty) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
+func (f *Faulty) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	if err := f.fail(OpOpen, "open", name); err != nil {
 		return nil, err
 	}
@@ -143,7 +145,7 @@ func (f *Faulty) OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	return f.wrap(file, err)
 }
 
-func (f *Faulty) Create(name string) (File, error) {
+func (f *Faulty) Create(name string) (vfs.File, error) {
 	if err := f.fail(OpOpen, "open", name); err != nil {
 		return nil, err
 	}
@@ -151,7 +153,7 @@ func (f *Faulty) Create(name string) (File, error) {
 	return f.wrap(file, err)
 }
 
-func (f *Faulty) Open(name string) (File, error) {
+func (f *Faulty) Open(name string) (vfs.File, error) {
 	if err := f.fail(OpOpen, "open", name); err != nil {
 		return nil, err
 	}
@@ -159,7 +161,7 @@ func (f *Faulty) Open(name string) (File, error) {
 	return f.wrap(file, err)
 }
 
-func (f *Faulty) wrap(file File, err error) (File, error) {
+func (f *Faulty) wrap(file vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +227,7 @@ func (f *Faulty) Lock(name string) (io.Closer, error) {
 // faultyFile applies the rules to the operations of an open file. Its name is the one that the file
 // was opened with.
 type faultyFile struct {
-	File
+	vfs.File
 	fs *Faulty
 }
 

@@ -1,4 +1,5 @@
-package fleet
+// Package audit watches the members of a cluster for faults that no test may cause.
+package audit
 
 import (
 	"context"
@@ -6,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/harness/machine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
@@ -61,7 +63,7 @@ func (a *Audit) CheckEvents(member string, events []*schedulepb.Event) {
 }
 
 // CheckMembers checks virtual members before they are ended. Those with the same revisions must have the same hash.
-func (a *Audit) CheckMembers(members ...*Member) {
+func (a *Audit) CheckMembers(members ...*fleet.Member) {
 	type revisions struct{ compacted, latest int64 }
 	hashes := map[revisions]uint32{}
 	for _, m := range members {

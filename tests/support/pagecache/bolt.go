@@ -1,15 +1,17 @@
-package machine
+package pagecache
 
 import (
 	"errors"
 	"os"
 
 	bolt "go.etcd.io/bbolt"
+
+	"github.com/upkeep-kv/upkeep/harness/machine"
 )
 
 // OpenBolt is bolt.Open for the databases on this disk; see simdisk. bbolt has no hooks for its syncs, but it tells its
 // logger when a commit begins and ends, and when DB.Sync is called.
-func (c *pageCache) OpenBolt(path string, mode os.FileMode, opts *bolt.Options) (*bolt.DB, error) {
+func (c *Cache) OpenBolt(path string, mode os.FileMode, opts *bolt.Options) (*bolt.DB, error) {
 	o := &boltObserver{cache: c}
 	c.mu.Lock()
 	n, err := c.at(path)
@@ -28,7 +30,7 @@ func (c *pageCache) OpenBolt(path string, mode os.FileMode, opts *bolt.Options) 
 // Unless DB.NoSync is set, a commit writes its pages, syncs, writes a meta page, and syncs again. The observer turns the
 // real syncs off, and lets the commit run to its end. Then it goes through both syncs, with the file as it was at each.
 type boltObserver struct {
-	cache *pageCache
+	cache *Cache
 	inode *inode
 	db    *bolt.DB // nil during bolt.Open
 
@@ -60,7 +62,7 @@ func (o *boltObserver) beginCommit() {
 	c.mu.Lock() // until endCommit
 	o.syncs, o.db.NoSync = !o.db.NoSync, true
 	if n.clean && (!o.syncs || c.cut.at != nil) {
-		n.synced, n.clean = o.read(wholeFile), false
+		n.synced, n.clean = o.read(machine.WholeFile), false
 	}
 	if c.cut.at != nil {
 		o.metas = o.read(o.metaPages())
@@ -75,7 +77,7 @@ func (o *boltObserver) endCommit(succeeded bool) {
 		return
 	}
 	if c.cut.at != nil {
-		withoutMeta := o.read(wholeFile)
+		withoutMeta := o.read(machine.WholeFile)
 		withoutMeta.update(o.metaPages(), content{o.metas.data, withoutMeta.size})
 		if c.survives(n, &withoutMeta) {
 			n.synced = withoutMeta
@@ -86,10 +88,10 @@ func (o *boltObserver) endCommit(succeeded bool) {
 	n.clean, n.completed = true, n.begun
 }
 
-func (o *boltObserver) metaPages() span { return span{0, 2 * int64(os.Getpagesize())} }
+func (o *boltObserver) metaPages() machine.Span { return machine.Span{To: 2 * int64(os.Getpagesize())} }
 
 // read returns a part of the file. A file that can no longer be read has been removed for good, and does not matter.
-func (o *boltObserver) read(s span) content {
+func (o *boltObserver) read(s machine.Span) content {
 	part, err := o.inode.readSpan(s)
 	if !errors.Is(err, os.ErrClosed) {
 		o.cache.cut.err = errors.Join(o.cache.cut.err, err)

@@ -1,6 +1,7 @@
-package vfs
+package testfs
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"maps"
@@ -11,7 +12,12 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
+
+// ErrCrashed is returned by every operation on a file that was open when its Mem disk crashed.
+var ErrCrashed = errors.New("testfs: disk crashed while the file was open")
 
 // Mem is a disk in memory that can crash. The zero value is not usable; see NewMem.
 //
@@ -70,13 +76,13 @@ func NewMem() *Mem {
 	}
 }
 
-var _ FS = (*Mem)(nil)
+var _ vfs.FS = (*Mem)(nil)
 
 func pathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
-func (m *Mem) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
+func (m *Mem) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	name = filepath.Clean(name)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -102,11 +108,11 @@ func (m *Mem) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	return &memFile{disk: m, epoch: m.epoch, node: node, name: name, flag: flag}, nil
 }
 
-func (m *Mem) Create(name string) (File, error) {
+func (m *Mem) Create(name string) (vfs.File, error) {
 	return m.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 }
 
-func (m *Mem) Open(name string) (File, error) { return m.OpenFile(name, os.O_RDONLY, 0) }
+func (m *Mem) Open(name string) (vfs.File, error) { return m.OpenFile(name, os.O_RDONLY, 0) }
 
 // recordLocked records directory changes that belong together. A crash keeps either all of them or
 // none.
@@ -319,7 +325,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.locks[name] {
-		return nil, pathError("lock", name, ErrLocked)
+		return nil, pathError("lock", name, vfs.ErrLocked)
 	}
 	m.locks[name] = true
 	return &memLock{m: m, epoch: m.epoch, name: name}, nil

@@ -1,10 +1,12 @@
-package vfs
+package testfs
 
 import (
 	"io"
 	"io/fs"
 	"os"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 // memFile is an open file.
@@ -20,7 +22,7 @@ type memFile struct {
 	closed bool
 }
 
-var _ File = (*memFile)(nil)
+var _ vfs.File = (*memFile)(nil)
 
 // usable returns an error if the file was closed or if the disk has crashed. If writes is true, it
 // also returns an error if the file was opened only for reading.

@@ -1,4 +1,4 @@
-package vfs
+package testfs
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
 func must(t *testing.T, err error) {
@@ -19,7 +21,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func writeFile(t *testing.T, fsys FS, name, data string) File {
+func writeFile(t *testing.T, fsys vfs.FS, name, data string) vfs.File {
 	t.Helper()
 	f, err := fsys.Create(name)
 	must(t, err)
@@ -28,9 +30,9 @@ func writeFile(t *testing.T, fsys FS, name, data string) File {
 	return f
 }
 
-func content(t *testing.T, fsys FS, name string) string {
+func content(t *testing.T, fsys vfs.FS, name string) string {
 	t.Helper()
-	b, err := ReadFile(fsys, name)
+	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "<absent>"
 	}
@@ -52,7 +54,7 @@ func TestSameBehaviour(t *testing.T) {
 		off, size := int64(rng.Intn(9000)), rng.Intn(6000)
 		data := bytes.Repeat([]byte{byte(step)}, size)
 		kind := rng.Intn(8)
-		run := func(fsys FS) (string, bool) {
+		run := func(fsys vfs.FS) (string, bool) {
 			var err error
 			switch kind {
 			case 0:
@@ -62,7 +64,7 @@ func TestSameBehaviour(t *testing.T) {
 			case 2:
 				_, err = fsys.Stat(p)
 			default:
-				var f File
+				var f vfs.File
 				f, err = fsys.OpenFile(p, os.O_RDWR|os.O_CREATE, 0o600)
 				if err != nil {
 					break
@@ -86,7 +88,7 @@ func TestSameBehaviour(t *testing.T) {
 			}
 			return all, err == nil
 		}
-		wantContent, wantOK := run(OS{})
+		wantContent, wantOK := run(vfs.OS{})
 		gotContent, gotOK := run(mem)
 		if wantContent != gotContent || wantOK != gotOK {
 			t.Fatalf("step %d, kind %d: the Mem disk differs from the real one (ok %v, want %v)", step, kind, gotOK, wantOK)
@@ -196,15 +198,15 @@ func TestReplaceRecipe(t *testing.T) {
 }
 
 func TestLock(t *testing.T) {
-	for name, fsys := range map[string]FS{"os": OS{}, "mem": NewMem()} {
+	for name, fsys := range map[string]vfs.FS{"os": vfs.OS{}, "mem": NewMem()} {
 		path := "lock"
 		if name == "os" {
 			path = filepath.Join(t.TempDir(), "lock")
 		}
 		l, err := fsys.Lock(path)
 		must(t, err)
-		if _, err := fsys.Lock(path); !errors.Is(err, ErrLocked) {
-			t.Errorf("%s: the second Lock returned %v, want ErrLocked", name, err)
+		if _, err := fsys.Lock(path); !errors.Is(err, vfs.ErrLocked) {
+			t.Errorf("%s: the second Lock returned %v, want vfs.ErrLocked", name, err)
 		}
 		must(t, l.Close())
 		l, err = fsys.Lock(path)
@@ -266,13 +268,13 @@ func TestFailedDirectorySync(t *testing.T) {
 			before := "<absent>"
 			if c.replaces {
 				before = "old"
-				must(t, WriteFile(disk, "temp", "file", []byte(before)))
+				must(t, vfs.WriteFile(disk, "temp", "file", []byte(before)))
 			}
 			faulty := NewFaulty(disk)
 			for _, r := range c.faults {
 				faulty.Inject(r)
 			}
-			if err := WriteFile(faulty, "temp", "file", []byte("new")); !errors.Is(err, syscall.EIO) {
+			if err := vfs.WriteFile(faulty, "temp", "file", []byte("new")); !errors.Is(err, syscall.EIO) {
 				t.Errorf("WriteFile: %v, want EIO", err)
 			}
 			if got, temp := content(t, disk, "file"), content(t, disk, "temp"); got != c.want || temp != "<absent>" {

@@ -1,4 +1,4 @@
-package machine
+package pagecache
 
 import (
 	"errors"
@@ -16,11 +16,11 @@ import (
 // pageBytes is the unit in which writes are lost.
 const pageBytes = 4096
 
-// powerCut is the next power cut of a pageCache, or the current one.
+// powerCut is the next power cut of a Cache, or the current one.
 type powerCut struct {
 	seeds rand.Source // for the cuts that have no seed of their own
 
-	// These fields are set by arm.
+	// These fields are set by CutPowerAt.
 	seed   uint64
 	at     func(path string) bool
 	failed func()
@@ -37,8 +37,8 @@ type leftFile struct {
 	content
 }
 
-// arm implements Machine.CutPowerAt.
-func (c *pageCache) arm(seed uint64, at func(path string) bool, failed func()) {
+// CutPowerAt implements Machine.CutPowerAt.
+func (c *Cache) CutPowerAt(seed uint64, at func(path string) bool, failed func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cut.seed, c.cut.at, c.cut.failed = seed, at, failed
@@ -46,7 +46,7 @@ func (c *pageCache) arm(seed uint64, at func(path string) bool, failed func()) {
 
 // survives is called during a sync of n, and reports whether the power lasts until its end. If written is not nil, it
 // replaces the current content of n.
-func (c *pageCache) survives(n *inode, written *content) bool {
+func (c *Cache) survives(n *inode, written *content) bool {
 	if c.cut.at != nil && !c.off.Load() {
 		paths, err := c.paths()
 		c.cut.err = errors.Join(c.cut.err, err)
@@ -62,15 +62,15 @@ func (c *pageCache) survives(n *inode, written *content) bool {
 	return !c.off.Load()
 }
 
-func (c *pageCache) relative(path string) string {
+func (c *Cache) relative(path string) string {
 	if path = filepath.ToSlash(strings.TrimPrefix(path, c.dir)); path == "/" {
 		return "./"
 	}
 	return strings.TrimPrefix(path, "/")
 }
 
-// cutPower lets the power fail now, unless it already has.
-func (c *pageCache) cutPower() {
+// CutPower lets the power fail now, unless it already has.
+func (c *Cache) CutPower() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cut.at == nil {
@@ -82,7 +82,7 @@ func (c *pageCache) cutPower() {
 }
 
 // fail decides what the disk holds after the cut. For the files in written, it does not read the current content.
-func (c *pageCache) fail(written map[*inode]*content) {
+func (c *Cache) fail(written map[*inode]*content) {
 	c.off.Store(true)
 	current := map[*inode]map[string]*inode{}
 	c.cut.err = errors.Join(c.cut.err, c.walk(c.root, c.dir, func(n *inode, _ string, entries map[string]*inode) error {
@@ -120,7 +120,7 @@ func (c *pageCache) fail(written map[*inode]*content) {
 var temporaryPart = regexp.MustCompile(`[0-9a-f]{5,}`)
 
 // choices returns the random choices for one file. They depend neither on random names, nor on which other files exist.
-func (c *pageCache) choices(path string) *rand.Rand {
+func (c *Cache) choices(path string) *rand.Rand {
 	h := fnv.New64a()
 	h.Write([]byte(temporaryPart.ReplaceAllString(c.relative(path), "")))
 	return rand.New(rand.NewPCG(c.cut.seed, h.Sum64()))
@@ -145,9 +145,9 @@ func mix(synced, written content, rng *rand.Rand) content {
 	return left
 }
 
-// powerOn replaces the real files by those that the cut has left. The member must have stopped.
-func (c *pageCache) powerOn() error {
-	c.unmount()
+// PowerOn replaces the real files by those that the cut has left. The member must have stopped.
+func (c *Cache) PowerOn() error {
+	c.Unmount()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	err := errors.Join(c.cut.err, os.RemoveAll(c.dir))
