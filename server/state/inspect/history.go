@@ -71,9 +71,30 @@ func (k keys) historyOf(ctx context.Context, r *inspectpb.HistoryRequest) (*insp
 			return nil, err
 		}
 		// Omit the key if a running compaction is about to delete all its changes.
-		if len(changes) > 0 || len(h.Changes) == 0 {
-			resp.Keys = append(resp.Keys, &inspectpb.KeyHistory{Key: []byte(h.Key), Changes: changes})
+		if len(changes) == 0 && len(h.Changes) > 0 {
+			continue
 		}
+		key := &inspectpb.KeyHistory{Key: []byte(h.Key), Changes: changes}
+		if first := max(q.From, found.CutBelow); r.WithEarlier && first > 1 {
+			if key.Earlier, err = values.lastBefore(ctx, key.Key, first); err != nil {
+				return nil, err
+			}
+		}
+		resp.Keys = append(resp.Keys, key)
 	}
 	return resp, nil
+}
+
+// lastBefore returns the last change of a key below a revision, or nil if there is none.
+func (v *values) lastBefore(ctx context.Context, key []byte, rev int64) (*inspectpb.Change, error) {
+	found, err := v.Histories(ctx, mvcc.HistoryQuery{Key: key, To: rev - 1, Keys: 1, Changes: 1})
+	if err != nil || len(found.Keys) == 0 {
+		return nil, err
+	}
+	all := found.Keys[0].Changes
+	changes, err := v.changes(all[len(all)-1:])
+	if len(changes) == 0 {
+		return nil, err
+	}
+	return changes[0], nil
 }

@@ -31,7 +31,7 @@ func TestAnswers(t *testing.T) {
 		play func(visit)
 	}{
 		{"another prefix", readUnderAnotherPrefix}, {"another key", readAnotherKey}, {"long keys", nameLongKeys},
-		{"dashes", copyCommandsWithDashes}, {"double click", compactOnce},
+		{"dashes", copyCommandsWithDashes}, {"double click", compactOnce}, {"hot key", besideHotKey},
 	} {
 		if !t.Run(test.name, func(t *testing.T) { test.play(visit{page.For(t), t, member, client}) }) {
 			return
@@ -173,4 +173,22 @@ func compactOnce(v visit) {
 	}
 	v.Click("footer > button", "Less")
 	v.Click("nav a", "History")
+}
+
+// besideHotKey changes one key more often than a response has room for.
+func besideHotKey(v visit) {
+	mustPut(v.t, v.client, "k/cfg", "setting")
+	mustPut(v.t, v.client, "k/gone", "v")
+	if _, err := v.client.Delete(v.t.Context(), "k/gone"); err != nil {
+		v.t.Fatal(err)
+	}
+	for range 2400 {
+		mustPut(v.t, v.client, "k/hot", "beat")
+	}
+	search(v.Page, "k/", "cfg", "gone", "hot")
+	v.See("3 keys, the latest 160 changes (there are more)")
+	v.See("deleted at revision")
+	v.Click(".reminder", "setting")
+	v.See("keeps this change, because it is current")
+	saveScreen(v.t, v.Page, "hot-key")
 }
