@@ -306,20 +306,20 @@ func TestCallTakesItsTurn(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		f.begin(&schedulepb.Task{Member: 2})
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		if _, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := a.Call(ctx, defragIn(ledCluster{})); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("while another member is under maintenance: %v", err)
 		}
 		cancel()
 		time.AfterFunc(time.Minute, func() { f.set(func(s *schedulepb.State) { s.Open = nil }) })
 		start := time.Now()
-		outcome, err := a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}})
+		outcome, err := a.Call(context.Background(), defragIn(ledCluster{}))
 		if err != nil || outcome.Bytes != 7 || time.Since(start) != time.Hour+time.Minute {
 			t.Errorf("%v, %v after %v", outcome, err, time.Since(start))
 		}
 		synctest.Wait()
 		ctx, cancel = context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		if _, err := a.Call(ctx, Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := a.Call(ctx, defragIn(ledCluster{})); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a caller that goes away: %v", err)
 		}
 		synctest.Wait()
@@ -334,11 +334,11 @@ func TestCallTakesItsTurn(t *testing.T) {
 			}
 			return ""
 		}}
-		outcome, err = a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: view})
+		outcome, err = a.Call(context.Background(), defragIn(view))
 		if took := time.Since(start); err != nil || outcome.Bytes != 7 || took < time.Hour+time.Minute || took > time.Hour+2*time.Minute {
 			t.Errorf("while a member is busy without a task: %v, %v after %v", outcome, err, took)
 		}
-		if _, err := a.Call(context.Background(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: leaderlessCluster{}}); !errors.Is(err, ErrNoSchedule) {
+		if _, err := a.Call(context.Background(), defragIn(leaderlessCluster{})); !errors.Is(err, ErrNoSchedule) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})
@@ -408,7 +408,7 @@ func TestCallWhoseAnswerIsLost(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
 		f.lost = 1
 		start := time.Now()
-		outcome, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: ledCluster{}})
+		outcome, err := a.Call(t.Context(), defragIn(ledCluster{}))
 		if took := time.Since(start); err != nil || outcome.GetBytes() != 7 || took != time.Hour {
 			t.Errorf("%v, %v after %v", outcome, err, took)
 		}
@@ -450,7 +450,8 @@ func TestPhasesAreReportedPromptly(t *testing.T) {
 			}
 			return nil, nil
 		})
-		if _, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, Work: worker, View: ledCluster{}}); err != nil {
+		asked := Asked{Kind: schedulepb.Kind_DEFRAG, Work: worker, View: ledCluster{}}
+		if _, err := a.Call(t.Context(), asked); err != nil {
 			t.Fatal(err)
 		}
 		if len(phases) != 3 || phases["one"] != 1 || phases["two"] != 1 || phases["three"] != 1 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/state/schedule"
 )
 
@@ -39,4 +40,8 @@ func (c *changingCluster) CheckLog() error {
 		return schedule.ErrPlainLog
 	}
 	return nil
+}
+
+func defragIn(view CallView) Asked {
+	return Asked{Kind: schedulepb.Kind_DEFRAG, Reason: "asked", View: view}
 }

@@ -36,9 +36,10 @@ func TestWaitingCallSurvivesItsCaller(t *testing.T) {
 // Work outside of the schedule survives its caller, too. It ends with the agent.
 func TestUnscheduledWorkSurvivesItsCaller(t *testing.T) {
 	withAgent(t, func(t *testing.T, _ *fakeSchedule, w *slowWorker, a *Agent) {
-		callBriefly(t, a, Asked{View: leaderlessCluster{}, Unscheduled: func(ctx context.Context) (*schedulepb.Outcome, error) {
-			return w.Run(ctx, nil, func(string, int64, int64) {})
-		}})
+		callBriefly(t, a, Asked{View: leaderlessCluster{},
+			Unscheduled: func(ctx context.Context) (*schedulepb.Outcome, error) {
+				return w.Run(ctx, nil, func(string, int64, int64) {})
+			}})
 		time.Sleep(time.Minute)
 		a.Close()
 		if stopped := w.stoppedAt(); !stopped.Equal(time.Now()) {

@@ -15,8 +15,9 @@ import (
 func Example() {
 	m := metrics.New(prometheus.NewRegistry(), false)
 	m.Identify(metrics.Identity{MemberID: 0xa, Version: "3.7.3"})
-	observer := raftnode.Observer{ProposalFailed: m.ProposalFailed}   // events are reported
-	m.Observe(metrics.Sources{DBSize: func() int64 { return 20480 }}) // values are read at each scrape
+	// Events are reported, and values are read at each scrape.
+	observer := raftnode.Observer{ProposalFailed: m.ProposalFailed}
+	metrics.Level(m, "etcd_mvcc_db_total_size_in_bytes", "Size of the database.", func() int64 { return 20480 })
 
 	observer.ProposalFailed()
 	scrape := httptest.NewRecorder()

@@ -74,7 +74,7 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "stale read: raft is not asked",
 		pkg:     "server/api/services",
-		old:     "{ return r.node.LinearizableRead(ctx) }",
+		old:     "{ return r.Self.Node.LinearizableRead(ctx) }",
 		mutated: "{ return nil }",
 		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/simulation", "TestSimulation"}},
 	}, {

@@ -37,7 +37,8 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 		self, _ := e.Health.Self.Cluster.Member(e.Health.Self.ID)
 		hasServed := len(self.ClientURLs) > 0
 		if hasServed && !e.lacksUsers() {
-			e.Self.Logger.Warn("found no leader since the start; this member answers only requests for its status until a majority runs")
+			e.Self.Logger.Warn("found no leader since the start; " +
+				"this member answers only requests for its status until a majority runs")
 			e.serveStatus()
 			return
 		}

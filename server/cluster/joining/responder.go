@@ -249,7 +249,9 @@ func (m *Responder) unlisted(host string, peerURLs []string) error {
 
 // admit adds a machine without data to the cluster. It first asks this machine back at its own address: otherwise, a firewall could keep
 // the other members from reaching it, or two machines could get the same ID.
-func (m *Responder) admit(ctx context.Context, host string, from *peerpb.JoiningMachine, a *peerpb.JoiningAnswer) error {
+func (m *Responder) admit(
+	ctx context.Context, host string, from *peerpb.JoiningMachine, a *peerpb.JoiningAnswer,
+) error {
 	if !m.Settings.Joins() && !m.WantsVoters() {
 		return errNoConsent
 	}

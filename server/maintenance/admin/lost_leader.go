@@ -27,7 +27,8 @@ func (s Service) LogLostLeader(ctx context.Context) {
 			case <-time.After(wait):
 			}
 			if r, err := s.Status(ctx, nil); err == nil && r.Leader == 0 && len(r.Problems) > 0 {
-				s.Self.Logger.Warn("there is no leader", zap.Duration("for", wait), zap.String("problem", r.Problems[0]))
+				s.Self.Logger.Warn("there is no leader", zap.Duration("for", wait),
+					zap.String("problem", r.Problems[0]))
 			}
 		}
 		_ = routine.Await(ctx, changed) // the loop checks ctx

@@ -35,7 +35,8 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		if maintenance.FollowsFlags(policy.Backup) && !maintenance.FollowsFlags(s.Executor.Schedule.Now().Policy.GetBackup()) {
+		if maintenance.FollowsFlags(policy.Backup) &&
+			!maintenance.FollowsFlags(s.Executor.Schedule.Now().Policy.GetBackup()) {
 			return nil, bad("%s", s.Executor.Backups.CheckDestination("")) // only a restore may leave it to the flags
 		}
 		if resp.Trials, err = s.tryPolicy(resp.Policy, members); err != nil {
@@ -46,9 +47,10 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		}
 		resp.Source, summary = "set", policySummary(resp.Policy)
 	}
-	_, err := s.Executor.Schedule.Propose(ctx, &schedulepb.Command{Time: s.Executor.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
+	command := &schedulepb.Command{Time: s.Executor.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
 		SetPolicy: &schedulepb.SetPolicy{Policy: policy, Summary: summary},
-	}})
+	}}
+	_, err := s.Executor.Schedule.Propose(ctx, command)
 	if err != nil {
 		return resp, err
 	}

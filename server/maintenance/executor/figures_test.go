@@ -22,7 +22,8 @@ func TestWhyAMemberIsUnhealthy(t *testing.T) {
 			health.Lags:     {Applied: committed - caughtUpEntries - 1},
 			health.NoAnswer: AskFigures(t.Context(), m.Self.Transport, started),
 
-			"was added and has not been started yet": AskFigures(t.Context(), m.Self.Transport, membership.Member{ID: 2}),
+			"was added and has not been started yet": AskFigures(t.Context(), m.Self.Transport,
+				membership.Member{ID: 2}),
 		} {
 			completeFigures(f, started, m.Self.ID, committed)
 			if f.Member != 2 || f.Unhealthy != want || f.IsLeader {

@@ -110,7 +110,9 @@ func (r *RoomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 	}
 	reason = fmt.Sprintf("defragmenting without a task, because task %d is open and %s %s; %s",
 		s.Open.Sequence, silent, health.NoAnswer, reason)
-	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.Self.ID, Reason: reason}
+	event := &schedulepb.Event{
+		Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.Self.ID, Reason: reason,
+	}
 	if err := r.Executor.Note(ctx, event); err != nil {
 		return nil, err
 	}

@@ -41,7 +41,8 @@ func (r *RoomMaker) trim(ctx context.Context) {
 		}
 		var err error
 		window := keep.Period
-		if written := r.Self.Pace.Written(); window > 0 && written-sampled > max(room.TrimBytes(target), leastSampleBytes) {
+		written := r.Self.Pace.Written()
+		if window > 0 && written-sampled > max(room.TrimBytes(target), leastSampleBytes) {
 			_, expired, _ := r.Executor.Expired(r.Executor.Now(), window)
 			sampled = written
 			err = r.Executor.Sample(ctx, r.Executor.Now(), expired)

@@ -150,7 +150,8 @@ func (p *programs) playLocal() {
 	base := ports.FreeWith(p.t, 1, 2, 10, 11, 12, 20, 21, 22)
 	client := loopback(base)
 	args := []string{
-		"local", "--logs", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base), "--",
+		"local", "--logs", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base),
+		"--",
 	}
 	local, input := p.start(p.upkeep, append(args, proc.Steady()...)...)
 	local.Await("A cluster of 3 on this machine")
