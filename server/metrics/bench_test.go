@@ -18,7 +18,9 @@ func BenchmarkScrape(b *testing.B) {
 		m.DeclareMethod("unary", "etcdserverpb.KV", fmt.Sprint("Method", i))
 	}
 	handler := m.Handler()
-	scrape := func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil)) }
+	scrape := func() {
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	}
 	scrape() // creates the series
 	proctime.Loop(b, nil, scrape)
 }

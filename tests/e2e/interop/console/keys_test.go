@@ -17,7 +17,7 @@ func TestCompactionCountsAllChanges(t *testing.T) {
 	page.Focus(".handle")
 	page.Press("End")
 	page.See("Compact at 601")
-	page.See("This deletes 300 changes, of which the grid shows none.")
+	page.See("This deletes 300 changes, of which the grid shows 100.")
 	page.Fill("input[type=search]", "key/00")
 	page.See("This deletes 300 changes, of which the grid shows 10.")
 	saveScreen(t, page, "compact")
