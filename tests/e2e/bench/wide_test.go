@@ -41,6 +41,8 @@ var notTimed = map[string]string{
 	"completion":       noData,
 	"downgrade cancel": endsCluster,
 	"downgrade enable": endsCluster,
+	"export":           noCounterpart,
+	"import":           noCounterpart,
 	"inspect":          noCounterpart,
 	"limit":            noCounterpart,
 	"maintenance":      noCounterpart,
