@@ -182,7 +182,7 @@ func TestJobControl(t *testing.T) {
 
 	// The job is already reading the terminal when it moves to the background.
 	term.types(local+" >log\ncompact\n", "")
-	d.eventually("grep 'was compacted' log")
+	d.eventually("grep -E 'The compaction at|was compacted' log") // the report, or the answer if the report is late
 	term.types("\x1a", "Stopped")
 	term.types("bg\n", "log &")
 	d.run("ctl put k v")
