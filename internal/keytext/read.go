@@ -170,7 +170,7 @@ func scalar(n *yaml.Node) (string, error) {
 		value, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(n.Value), ""))
 		return string(value), err
 	case tagged && n.Tag != "!!str":
-		return "", fmt.Errorf("the tag %s is not supported; quote text that begins with !", n.Tag)
+		return "", fmt.Errorf("the tag %s is not supported; quote text that has ! at its start", n.Tag)
 	case n.Style == 0 && strings.ContainsFunc(n.Value, isSpecialSpace):
 		return "", fmt.Errorf("%+q has a special space; type an ordinary one, or quote the text", n.Value)
 	}
