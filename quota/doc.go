@@ -14,7 +14,8 @@
 //
 // For example, a member with a quota of 16 MiB and a database of 15.9 MiB receives a put of 1 MiB:
 //
-//	quota.Fits(quota.Cost(request), fileBytes, 16<<20)   // false, since 15.9 MiB + 1 MiB ≥ 16 MiB
+//	limit := quota.Limit{MaxBytes: 16 << 20, Size: backend.QuotaBytes}
+//	err := limit.Admit(request)      // quota.ErrNoSpace, since 15.9 MiB + Cost(request) ≥ 16 MiB
 //	propose(AlarmRequest{ACTIVATE, memberID, NOSPACE})
 //
 // Once the alarm is applied, alarms.Check(request) refuses puts on every member. Ranges, deletions,

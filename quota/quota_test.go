@@ -58,11 +58,12 @@ func TestAdmission(t *testing.T) {
 		{0, DefaultBytes - 258, nil},
 		{-1, 1 << 60, nil}, // no limit
 	} {
-		if fits := Fits(Cost(put), test.size, Bytes(test.limit)); fits != (test.want == nil) {
-			t.Errorf("limit %d, size %d: fits is %v, want the error %v", test.limit, test.size, fits, test.want)
+		l := Limit{MaxBytes: test.limit, Size: func() int64 { return test.size }}
+		if err := l.Admit(put); !errors.Is(err, test.want) {
+			t.Errorf("limit %d, size %d: %v, want %v", test.limit, test.size, err, test.want)
 		}
-		if !Fits(Cost(free), test.size, Bytes(test.limit)) {
-			t.Errorf("limit %d, size %d: a delete is refused", test.limit, test.size)
+		if err := l.Admit(free); err != nil {
+			t.Errorf("limit %d, size %d: a delete is refused: %v", test.limit, test.size, err)
 		}
 	}
 }

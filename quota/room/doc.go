@@ -3,7 +3,7 @@
 //
 // [Decide] is a pure function, and the only one that chooses a step. The admission of writes, the automatic tasks, the
 // recovery from NOSPACE, the status, the plan and the forecast all call it, so they cannot disagree. They decide only
-// who acts, and when. Whether a single write fits is checked by quota.Fits, package nospace and the backend.
+// who acts, and when. Whether a single write fits is checked by quota.Limit, package nospace and the backend.
 //
 // The quota and the retention can change while a member runs. [Settings] derives both from the flags and the policy.
 // Package advice chooses new values for an operator.

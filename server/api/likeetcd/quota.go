@@ -39,11 +39,12 @@ func (q quotaCheck) Apply(entry raftnode.Entry) []raftnode.Result {
 // etcd has one entry for each command, so the earlier commands of a batch count as stored. They count only up to the
 // actual size afterward, because they may have used free pages.
 func overflows(quotaBytes, size, after int64, commands []*pb.InternalRaftRequest, results []raftnode.Result) bool {
+	limit := quota.Limit{MaxBytes: quotaBytes, Size: func() int64 { return size }}
 	for i, command := range commands {
 		if i >= len(results) || results[i].Err != nil {
 			continue
 		}
-		if !quota.Fits(quota.Cost(command), size, quotaBytes) {
+		if limit.Admit(command) != nil {
 			return true
 		}
 		size = min(size+storedCost(command, results[i].Value), after)
