@@ -23,7 +23,7 @@
 // # What the models exclude
 //
 // members.pml checks the four rules in server/cluster/lineage, and the tests show that each is needed. This
-// model and lost_log.pml exclude some orders of events, in which a cluster can lose writes. docs/troubleshooting.md
+// model and lost_log.pml exclude some orders of events, in which a cluster can lose writes. docs/recovery.md
 // warns operators of them; update it when you change the models. members.pml also leaves out
 // the step in which a member that was left behind joins the cluster that --force-new-cluster has created.
 //

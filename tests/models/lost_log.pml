@@ -9,7 +9,7 @@
  *               has not applied any position of member 2 after the end of the copy.
  *   SOUND       A member with its latest directory is never refused.
  *
- * The exception is a real limit, see docs/troubleshooting.md.
+ * The exception is a real limit, see docs/recovery.md.
  * Without "provided (!undetected)" below, Spin shows it.
  *
  * What is simplified, and why no behaviour is lost (see also raft.h):

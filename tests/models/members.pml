@@ -20,7 +20,7 @@
  *   RUNNING   A forced copy at another address holds no member back.
  *   CONSENT   A machine becomes a member only of a cluster that it was told to join, and that admits machines.
  *
- * The invariants have real limits, see docs/troubleshooting.md.
+ * The invariants have real limits, see docs/recovery.md.
  * Each limit is a guard in the model. Without this guard, Spin shows the limit.
  *
  * What is simplified, and why no behaviour is lost:

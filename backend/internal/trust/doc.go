@@ -54,7 +54,16 @@
 //
 // # Limits
 //
+// These cases can let corrupt data pass, or lose a write:
+//
+//   - Accepted data is trusted until the members are compared, and for good if the cluster has only one member.
+//   - On a nearly full disk, the store may skip a checkpoint, and logs a warning. A crash then leaves more to accept.
+//   - A copy of a large file can include corruption that occurs while the copy is made. In a copy from etcd, only the
+//     pages are checked.
+//   - Zeros in the last write of the WAL look like a write that a crash has interrupted, so the start drops that write.
+//   - With --like=etcd, a member has no checksums, and trusts its database as etcd does.
+//
 // The process can crash if, while it runs, a page comes to point to itself or to a page above it, or claims a huge
 // length, or if the disk fails to read a large value or the first two pages. The next start then checks all pages.
-// docs/troubleshooting.md has the limits that can cost data.
+// docs/recovery.md warns operators of the accepted data.
 package trust

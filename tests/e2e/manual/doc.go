@@ -31,7 +31,7 @@
 //
 // The pages with procedures run a second time, as the package installs a member: with a config file, a separate WAL
 // directory, and the unit's rules for restarts. testdata/installed.sh translates their commands as
-// docs/troubleshooting.md tells the reader to.
+// docs/recovery.md tells the reader to.
 //
 // In both runs, a witness keeps a list of acknowledged keys and a watcher. Comments instruct it to use a machine, or
 // without a name, the reader's member:

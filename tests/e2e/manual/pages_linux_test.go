@@ -20,7 +20,7 @@ const patience = 5 * time.Minute
 var repeated = regexp.MustCompile(`^((bin/)?upkeepctl (endpoint|member|maintenance (status|history)|backup list|inspect|adopt|limit$)|curl (-sN|.*/version$))`)
 
 // withProcedures are the pages that also run as the package installs a member.
-var withProcedures = []string{"backups", "members", "troubleshooting"}
+var withProcedures = []string{"backups", "members", "recovery"}
 
 // TestPages runs the commands of each page. With -short, it runs only those of the README.
 func TestPages(t *testing.T) {

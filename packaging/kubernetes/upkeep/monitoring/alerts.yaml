@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot serve writes."
           description: Start members until a majority is running, and check the network between their peer ports.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#lost-quorum
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#lost-quorum
 
       # A job belongs to a cluster if one of its targets was a member during the last day. ALERTS keeps the alert
       # firing after that.
@@ -102,7 +102,7 @@ groups:
         annotations:
           summary: "The cluster {{ $labels.job }} refuses writes, because the data of its members differs (alarm for member {{ $labels.server_id }})."
           description: Run `upkeepctl maintenance check` to see which member differs, and then `upkeepctl maintenance rebuild` with its name.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#a-corrupt-member
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#a-corrupt-member
 
       # It lasts for a day after the repair, because the disk may fail again.
       - alert: UpkeepDamage
@@ -111,7 +111,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found damage in its database."
           description: Check its disk. `upkeepctl maintenance status` shows whether the member still needs a repair.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#a-corrupt-member
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#a-corrupt-member
 
   # Each limit is the upper bound of a histogram bucket.
   - name: disk
@@ -144,7 +144,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its log."
           description: Check whether its disk hangs or is full. If the other members are a majority, stop this one.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#a-disk-that-hangs
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#a-disk-that-hangs
 
       - alert: UpkeepCommitStalled
         expr: upkeep_server_commit_stalled > 0
@@ -153,7 +153,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot commit to its database."
           description: Check whether its disk hangs, fails or is full. If the others are a majority, stop this member.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#a-disk-that-hangs
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#a-disk-that-hangs
 
   # A certificate counts for its last 30 days or the last sixth of its life, whichever is shorter.
   - name: certificates
@@ -221,7 +221,7 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} is nearly full."
           description: Delete other files from it, or enlarge it. `upkeepctl maintenance status` names the disk.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#a-full-disk
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#a-full-disk
 
       - alert: UpkeepWritesWaitForRoom
         expr: upkeep_server_writes_wait_for_room > 0
@@ -249,7 +249,7 @@ groups:
         annotations:
           summary: "The machines of {{ $labels.job }} form two clusters, so clients may see different data."
           description: "`upkeepctl endpoint status` shows the revision of each side. Stop one of the two sides."
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/troubleshooting.md#split-brain
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/recovery.md#split-brain
 
       # The cluster replaces a lost voter after ten minutes, if it has a standby.
       - alert: UpkeepTooFewVoters

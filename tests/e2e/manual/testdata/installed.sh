@@ -1,5 +1,5 @@
 # Runs after shell.sh, and makes the machine behave as if the package were installed. It follows the table of steps in
-# docs/troubleshooting.md. The data directory DIR has its WAL in DIR.wal.
+# docs/recovery.md. The data directory DIR has its WAL in DIR.wal.
 # shellcheck shell=bash
 
 # unit prints a setting of the packaged unit.
