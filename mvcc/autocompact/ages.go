@@ -6,6 +6,18 @@ import (
 	"time"
 )
 
+const (
+	// samplesPerWindow is the minimum number of samples in a retention window.
+	samplesPerWindow = 10
+	// maxSampleInterval is the longest time between two samples. Windows longer than 1 h therefore have more samples.
+	maxSampleInterval = 6 * time.Minute
+)
+
+// SampleInterval returns the time between two samples for a retention window.
+func SampleInterval(window time.Duration) time.Duration {
+	return max(min(window/samplesPerWindow, maxSampleInterval), time.Millisecond)
+}
+
 // Sample records that Revision was the current one at Time.
 type Sample struct {
 	Time     time.Time

@@ -11,15 +11,13 @@
 // retention is shortened to less than 30 minutes: the old samples are then more than two of the new intervals apart,
 // which Expired takes for an outage.
 //
-// A retention in revisions needs samples only in the minute after an election; see Compactor.keepRevisions.
+// A retention in revisions needs samples only in the minute after an election; see retention.Compactor.
 //
 // # Order of reading
 //
-//	compactor.go      when a compaction is due, in Compactor.keepWindow
-//	ages.go           which sample is old enough, in Record.Dated and Expired
-//	mvcc/compact.go   how each member deletes the revisions, and resumes this after a crash
-//
-// The server lies between the last two: it implements Cluster, and so passes samples and compactions through Raft.
+//	server/maintenance/retention/compactor.go   when the leader proposes a compaction, in Compactor.keepWindow
+//	ages.go                                     which sample is old enough, in Record.Dated and Expired
+//	mvcc/compact.go                             how each member deletes the revisions, and resumes this after a crash
 //
 // # Other compactions that the server proposes
 //

@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
+	"github.com/upkeep-kv/upkeep/server/maintenance/retention"
+	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
 const (
@@ -20,17 +21,21 @@ const (
 
 // Compact compacts the history on etcd's schedule, until ctx ends. The schedule begins anew with each start of the member. Only the leader
 // compacts. After a failure, it tries again at its next opportunity.
-func Compact(ctx context.Context, cluster autocompact.Cluster, keep autocompact.Retention) {
+func Compact(ctx context.Context, me *self.Self) {
+	keep := me.Config.AutoCompaction
 	compact := func(rev int64) (done bool) {
-		return cluster.IsLeader() && (rev <= cluster.CompactRevision() ||
-			cluster.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d: retention is %s", rev, &keep)) == nil)
+		if !me.Node.IsLeader() {
+			return false
+		}
+		why := fmt.Sprintf("compacted at revision %d: retention is %s", rev, &keep)
+		return rev <= me.Store.CompactRevision() || retention.Compactor{Self: me}.CompactAt(ctx, rev, why) == nil
 	}
 	switch {
 	case keep.Period > 0:
-		keepPeriod(ctx, keep.Period, cluster.Revision, compact)
+		keepPeriod(ctx, keep.Period, me.Store.Revision, compact)
 	case keep.Revisions > 0:
 		for routine.Sleep(ctx, revisionCycle) == nil {
-			if rev := cluster.Revision() - keep.Revisions; rev > 0 {
+			if rev := me.Store.Revision() - keep.Revisions; rev > 0 {
 				compact(rev)
 			}
 		}

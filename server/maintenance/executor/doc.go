@@ -9,8 +9,8 @@
 //	workers           on m2, defragment the database and report through the log
 //	coordinator       on m1, opens the next task
 //
-// Every [Executor] has all of these parts. The agent always runs; the coordinator, the compactor and the integrity
-// checker act only while their member leads.
+// Every [Executor] has all of these parts. The agent always runs; the coordinator and the integrity checker
+// act only while their member leads.
 //
 // While the log must be plain (see package proposal), it cannot contain the schedule. The leader then keeps a schedule in memory, and
 // calls the other members directly. See plainSchedule.

@@ -22,8 +22,5 @@ func (s ReplicatedSchedule) Propose(ctx context.Context, c *schedulepb.Command) 
 
 // note records an event in the maintenance history.
 func (s ReplicatedSchedule) note(ctx context.Context, e *schedulepb.Event) error {
-	_, err := s.Propose(ctx, &schedulepb.Command{
-		Time: s.self.Clock().UnixNano(), Action: &schedulepb.Command_Note{Note: &schedulepb.Note{Event: e}},
-	})
-	return err
+	return s.self.Log.Note(ctx, s.self.Clock(), e)
 }

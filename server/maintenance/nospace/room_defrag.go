@@ -39,7 +39,7 @@ func (r *RoomMaker) defragment(ctx context.Context) {
 		perSecond := growth.perSecond(size)
 		var v room.Verdict
 		var own room.Member
-		if target > 0 && !room.Idle(size+write, target) && len(r.Executor.Alarms()) == 0 {
+		if target > 0 && !room.Idle(size+write, target) && !r.hasAlarm() {
 			own = r.Figures(r.Self.Store.Account(ctx))
 			own.Write, own.Growth = write, perSecond
 			v = r.Decide(own)
@@ -96,7 +96,7 @@ func (r *RoomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 		return nil, errOtherTask
 	}
 	if request := maintenance.RequestWay(s, r.Self.ID); request != nil {
-		if err := r.Executor.Note(ctx, request); err != nil {
+		if err := r.Self.Log.Note(ctx, r.Self.Clock(), request); err != nil {
 			return nil, err
 		}
 	}
@@ -113,7 +113,7 @@ func (r *RoomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 	event := &schedulepb.Event{
 		Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.Self.ID, Reason: reason,
 	}
-	if err := r.Executor.Note(ctx, event); err != nil {
+	if err := r.Self.Log.Note(ctx, r.Self.Clock(), event); err != nil {
 		return nil, err
 	}
 	r.Self.Logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
@@ -139,7 +139,7 @@ func (r *RoomMaker) asTask(ctx context.Context, reason string) (*schedulepb.Outc
 func (r *RoomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) string {
 	ctx, cancel := context.WithTimeout(ctx, silentAfter)
 	defer cancel()
-	if r.Executor.Answers(ctx, open.Member) {
+	if r.Self.Transport.Answers(ctx, open.Member) {
 		return ""
 	}
 	// The short timeout is for the silent member. The others answer at once.

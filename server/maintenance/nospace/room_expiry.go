@@ -13,7 +13,7 @@ import (
 // UntilExpired returns the time until a retention allows a compaction at a revision for which enough returns true.
 // enough must also do so for all later revisions. If no sample has such a revision, the next one is assumed to.
 func (r *RoomMaker) UntilExpired(retention time.Duration, enough func(rev int64) bool) time.Duration {
-	samples, now := r.Self.Timeline.Ages().Dated(r.Executor.Now()), r.Executor.Now()
+	samples, now := r.Self.Timeline.Ages().Dated(r.Self.Clock()), r.Self.Clock()
 	interval := autocompact.SampleInterval(r.Self.Settings.Retention().Period)
 	seconds := sort.Search(int((retention+interval)/time.Second), func(seconds int) bool {
 		s, ok := autocompact.Expired(samples, now, retention-time.Duration(seconds)*time.Second, interval)
@@ -44,7 +44,7 @@ func (r *RoomMaker) FitsIn() time.Duration {
 func (r *RoomMaker) EnoughRetentions() (retentions []int64) {
 	enough := r.enoughToRecover()
 	for _, retention := range advice.UsualRetentions() {
-		if rev, _, ok := r.Executor.Expired(r.Executor.Now(), retention); ok && enough(rev) {
+		if old, found := r.compactor.Expired(r.Self.Clock(), retention); found && enough(old.Revision) {
 			retentions = append(retentions, int64(retention))
 		}
 	}

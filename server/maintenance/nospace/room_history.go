@@ -31,7 +31,7 @@ func (r *RoomMaker) trim(ctx context.Context) {
 	sampled := r.Self.Pace.Written()
 	for range r.polls(ctx, r.wakeTrim) {
 		keep := r.Self.Settings.Retention()
-		if !r.Executor.IsLeader() || !keep.Enabled() || len(r.Self.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
+		if !r.Self.Node.IsLeader() || !keep.Enabled() || len(r.Self.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
 			continue
 		}
 		least := r.smallestLimits(ctx)
@@ -43,9 +43,9 @@ func (r *RoomMaker) trim(ctx context.Context) {
 		window := keep.Period
 		written := r.Self.Pace.Written()
 		if window > 0 && written-sampled > max(room.TrimBytes(target), leastSampleBytes) {
-			_, expired, _ := r.Executor.Expired(r.Executor.Now(), window)
+			expired, _ := r.compactor.Expired(r.Self.Clock(), window)
 			sampled = written
-			err = r.Executor.Sample(ctx, r.Executor.Now(), expired)
+			err = r.compactor.Sample(ctx, r.Self.Clock(), expired.Time)
 		}
 		if err == nil {
 			err = r.compact(ctx, keep, least)
@@ -92,9 +92,9 @@ func (r *RoomMaker) compact(ctx context.Context, keep autocompact.Retention, lea
 		if at, ok := r.oldestSufficient(a, rev, shortest, least.Quota); ok {
 			return r.shorten(ctx, keep, at)
 		}
-	case due.Compact && rev > compacted && len(r.Executor.Alarms()) == 0: // after an alarm, the recovery compacts
+	case due.Compact && rev > compacted && !r.hasAlarm(): // after an alarm, the recovery compacts
 		why := fmt.Sprintf("compacted at revision %d, as far as retention allows", rev)
-		return r.Executor.Compact(ctx, keep, rev, why)
+		return r.compactor.Compact(ctx, keep, rev, why)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (r *RoomMaker) compact(ctx context.Context, keep autocompact.Retention, lea
 // oldestSufficient returns the oldest sample after a revision at which a compaction frees enough, but no later one than
 // shortest. ok is false if the samples have changed meanwhile.
 func (r *RoomMaker) oldestSufficient(a mvcc.Account, after, shortest, quota int64) (_ autocompact.Sample, ok bool) {
-	samples := slices.DeleteFunc(r.Self.Timeline.Ages().Dated(r.Executor.Now()), func(s autocompact.Sample) bool {
+	samples := slices.DeleteFunc(r.Self.Timeline.Ages().Dated(r.Self.Clock()), func(s autocompact.Sample) bool {
 		return s.Revision <= after || s.Revision > shortest
 	})
 	if len(samples) == 0 {
@@ -115,8 +115,8 @@ func (r *RoomMaker) oldestSufficient(a mvcc.Account, after, shortest, quota int6
 // shorten compacts at a sample inside the window.
 func (r *RoomMaker) shorten(ctx context.Context, keep autocompact.Retention, at autocompact.Sample) error {
 	reason := fmt.Sprintf("the history of %v does not fit into the quota; compacting at revision %d keeps %v %s",
-		keep.Period, at.Revision, r.Executor.Now().Sub(at.Time).Round(time.Second), phrases.ShortenedRetention)
-	return r.Executor.Shorten(ctx, keep, at.Revision, reason)
+		keep.Period, at.Revision, r.Self.Clock().Sub(at.Time).Round(time.Second), phrases.ShortenedRetention)
+	return r.compactor.Shorten(ctx, keep, at.Revision, reason)
 }
 
 // ShortenedRetention returns a warning if a compaction has taken history that would still be in the window, and ""
@@ -126,7 +126,7 @@ func (r *RoomMaker) ShortenedRetention() string {
 		return ""
 	}
 	for _, e := range slices.Backward(r.Self.Schedule.Events(0)) {
-		age := r.Executor.Now().Sub(time.Unix(0, e.Time))
+		age := r.Self.Clock().Sub(time.Unix(0, e.Time))
 		shortened := e.Kind == schedulepb.Kind_COMPACT && strings.HasSuffix(e.Reason, phrases.ShortenedRetention)
 		if shortened && age < r.Self.Settings.Retention().Period {
 			return fmt.Sprintf("the retention was shortened %v ago: %s; to keep all of it, set a larger "+
@@ -143,7 +143,7 @@ func (r *RoomMaker) expired(retention, within time.Duration) int64 {
 		return 0
 	}
 	interval := autocompact.SampleInterval(r.Self.Settings.Retention().Period)
-	now := r.Executor.Now()
+	now := r.Self.Clock()
 	s, _ := autocompact.Expired(r.Self.Timeline.Ages().Dated(now), now, retention-within, interval)
 	return s.Revision
 }

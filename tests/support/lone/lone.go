@@ -34,6 +34,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 	"github.com/upkeep-kv/upkeep/server/state/self"
+	"github.com/upkeep-kv/upkeep/tests/support/testfs"
 )
 
 // The IDs of the member and of its cluster.
@@ -102,8 +103,9 @@ func (m *Member) startNode(dir string) {
 	founder := membership.Member{ID: ID, Name: "m1", PeerURLs: []string{"http://m1:2380"}}
 	metadata := &walpb.Metadata{NodeID: &me.ID, ClusterID: &me.ClusterID}
 	initial := wal.BootstrapState{Members: []wal.BootstrapMember{{ID: ID, Context: founder.Value()}}}
-	m.must(wal.Bootstrap(me.Files, logDir, metadata, initial))
-	log, recovered, err := wal.Open(me.Files, logDir)
+	disk := testfs.NewMem() // so that no test waits for fsync
+	m.must(wal.Bootstrap(disk, logDir, metadata, initial))
+	log, recovered, err := wal.Open(disk, logDir)
 	m.must(err)
 	me.Transport, err = transport.New(transport.Config{
 		ID: ID, ClusterID: ClusterID, FS: me.Files, SnapDir: dir,
@@ -112,7 +114,7 @@ func (m *Member) startNode(dir string) {
 	m.must(err)
 	m.t.Cleanup(me.Transport.Close)
 	me.Node, err = raftnode.Start(raftnode.Config{
-		ID: ID, ClusterID: ClusterID, WAL: log, Recovered: recovered,
+		ID: ID, ClusterID: ClusterID, WAL: log, Recovered: recovered, TickInterval: me.Config.HeartbeatInterval,
 		StateMachine: me.Gated(&m.Gates), Transport: me.Transport, PlainLog: m.PlainLog.Load,
 	})
 	m.must(err)

@@ -1,4 +1,4 @@
-package executor
+package retention
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/support/lone"
@@ -17,8 +18,9 @@ import (
 // While the log must be plain, new samples cannot be replicated, so the leader keeps them in memory. Retention uses
 // both these samples and the replicated ones.
 func TestSamplesInPlainLog(t *testing.T) {
-	withMember(t, func(t *testing.T, m *lone.Member) {
-		r := newCompactions(m.Self)
+	virtual.Test(t, func(t *testing.T) {
+		m := lone.Start(t, nil)
+		r := Compactor{Self: m.Self}
 		const samples = 120 // one per minute; during the second half, the log must be plain
 		taken, revisions := make([]time.Time, samples), make([]int64, samples)
 		for i := range samples {
@@ -32,8 +34,8 @@ func TestSamplesInPlainLog(t *testing.T) {
 		}
 		for _, expired := range []int{samples/2 - 10, samples/2 + 10} {
 			now := taken[expired].Add(time.Hour + time.Second)
-			if rev, _, ok := r.Expired(now, time.Hour); !ok || rev != revisions[expired] {
-				t.Errorf("revision %d has expired (%v), want %d", rev, ok, revisions[expired])
+			if old, found := r.Expired(now, time.Hour); !found || old.Revision != revisions[expired] {
+				t.Errorf("revision %d has expired (%v), want %d", old.Revision, found, revisions[expired])
 			}
 		}
 		if last := m.Self.Timeline.Last(); !last.Equal(taken[samples/2-1]) {
@@ -54,12 +56,12 @@ func TestLaggingLeaderDoesNotCompactByAnOldRetention(t *testing.T) {
 		var proposing sync.WaitGroup
 		defer proposing.Wait()
 		proposing.Go(func() {
-			if _, err := newSchedule(m.Self).Propose(t.Context(), command); err != nil {
+			if _, err := m.Self.Log.Propose(t.Context(), &pb.InternalRaftRequest{Maintenance: command}); err != nil {
 				t.Error(err)
 			}
 		})
 		time.Sleep(time.Second / 2) // the policy is committed, but not applied
-		err := ifRetentionUnchanged{newCompactions(m.Self), cfg.AutoCompaction}.Compact(t.Context(), 2, "")
+		err := Compactor{Self: m.Self}.Compact(t.Context(), cfg.AutoCompaction, 2, "")
 		if rev := m.Self.Store.CompactRevision(); !errors.Is(err, errRetentionChanged) || rev > 0 {
 			t.Errorf("revision %d is compacted: %v", rev, err)
 		}

@@ -1,4 +1,4 @@
-package autocompact
+package retention
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 )
 
 const (
@@ -20,15 +22,19 @@ const (
 // Watchers reconnect after a restart or an election, and a compaction at this moment would cancel them. So a new leader
 // waits for resumeTime. It takes samples meanwhile, from which a successor learns how long the compaction has waited
 // already. Otherwise, a cluster that keeps no leader for resumeTime would never compact.
-func (c *Compactor) keepRevisions(ctx context.Context) (time.Duration, error) {
-	keep := c.retention.Revisions
-	left := resumeTime - time.Since(c.elected)
-	if left > 0 && c.frees(c.cluster.Revision()-keep) {
-		now, interval := c.cluster.Now(), SampleInterval(resumeTime)
-		if old, found := c.expired(now, resumeTime); !found || !c.frees(old.Revision-keep) {
+func (c Compactor) keepRevisions(
+	ctx context.Context, keep autocompact.Retention, elected time.Time,
+) (next time.Duration, err error) {
+	rev := c.Self.Store.Revision() - keep.Revisions
+	left := resumeTime - time.Since(elected)
+	if left > 0 && c.frees(rev) {
+		now, interval := c.Self.Clock(), autocompact.SampleInterval(resumeTime)
+		old, found := c.Expired(now, resumeTime)
+		if !found || !c.frees(old.Revision-keep.Revisions) {
 			return min(left, interval), c.sampleIfDue(ctx, now, old.Time, interval)
 		}
 	}
-	return 0, c.compact(ctx, c.cluster.Revision()-keep, "retention is "+english.Plural(int(keep), "revision", ""),
-		"revision", zap.Int64("revision-compaction-retention", keep))
+	keeps := "retention is " + english.Plural(int(keep.Revisions), "revision", "")
+	return 0, c.compactWithLog(ctx, keep, rev, keeps, "revision",
+		zap.Int64("revision-compaction-retention", keep.Revisions))
 }
