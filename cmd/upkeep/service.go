@@ -31,7 +31,7 @@ func (p program) report(opened <-chan member, stopping, ended <-chan struct{}) {
 	for {
 		select {
 		case m := <-opened:
-			ready, status = m.Ready(), "Waiting for a majority of the members"
+			ready, status = m.Ready(), "Waiting for quorum"
 		case <-extend.C:
 			p.notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\nSTATUS=%s", startExtension.Microseconds(), status))
 			shown = true

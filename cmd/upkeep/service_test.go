@@ -92,7 +92,10 @@ func TestServiceWaitsForMajority(t *testing.T) {
 		survive("ready", time.Hour, true)
 		signals <- syscall.SIGTERM
 		<-ended
-		want := []string{"WATCHDOG=1", "STATUS=Opening the data directory", "STATUS=Waiting for a majority of the members", "STATUS=", "READY=1", "STOPPING=1"}
+		want := []string{
+			"WATCHDOG=1", "STATUS=Opening the data directory", "STATUS=Waiting for quorum", "STATUS=", "READY=1",
+			"STOPPING=1",
+		}
 		if !slices.Equal(systemd.states, want) {
 			t.Errorf("reported %q, want %q", systemd.states, want)
 		}

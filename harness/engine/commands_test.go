@@ -120,7 +120,8 @@ func TestMissingMajority(t *testing.T) {
 	for _, fault := range []string{"lead 3", "kill 1", "cut 2"} {
 		Do(t, c, fault)
 	}
-	const missing = "a majority of the members is missing: m1 is stopped, m2 is cut off; bring them back with start, resume or join"
+	const missing = "the cluster has no quorum: m1 is stopped, m2 is cut off; " +
+		"bring them back with start, resume or join"
 	for _, line := range []string{
 		"add", "add learner", "promote 3", "remove 1", "remove 3", "lead 3", "alarm nospace", "disarm", "compact", "advance until=leader", "advance until=alarm",
 	} {
@@ -159,7 +160,7 @@ func TestMembersByRole(t *testing.T) {
 			t.Errorf("%s: %q, want %q", step[0], said, step[1])
 		}
 	}
-	if _, err := Try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "a majority of the members is missing") {
+	if _, err := Try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "the cluster has no quorum") {
 		t.Errorf("without a leader: %v", err)
 	}
 }

@@ -48,7 +48,7 @@ func (f *Fleet) Majority(ctx context.Context) error {
 	}
 	voters := f.voters(ctx)
 	if missing := f.missing(voters); len(voters)-len(missing) <= len(voters)/2 {
-		return fmt.Errorf("a majority of the members is missing: %s; bring them back with start, resume or join",
+		return fmt.Errorf("the cluster has no quorum: %s; bring them back with start, resume or join",
 			strings.Join(missing, ", "))
 	}
 	return nil

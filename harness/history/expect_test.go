@@ -14,7 +14,7 @@ func TestCheckWithoutMajority(t *testing.T) {
 	for _, line := range []string{"expect k", "kill leader", "check", "expect k", "kill leader"} {
 		Do(t, c, line)
 	}
-	Refused(t, c, "check", "cannot be read: a majority of the members is missing")
+	Refused(t, c, "check", "cannot be read: the cluster has no quorum")
 	Do(t, c, "check") // nothing is expected
 }
 

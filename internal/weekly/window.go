@@ -30,7 +30,7 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	return fmt.Sprintf("window %q, column %d: %s", e.Window, e.Column, e.Message)
+	return fmt.Sprintf("schedule %q, column %d: %s", e.Window, e.Column, e.Message)
 }
 
 // Pointed returns the window and, on the next line, a caret below the column of the error, followed by the message.

@@ -23,7 +23,7 @@ func (b *backupMetrics) register(r registrar) {
 	b.taken = r.counters("upkeep_backup_taken_total", "Backups that this member took.", "kind")
 	b.failed = r.counter("upkeep_backup_failures_total", "Backups of this member that did not come to be.")
 	b.verified = r.counter("upkeep_backup_verified_total", "Backups of this member that passed their verification.")
-	b.removed = r.counter("upkeep_backup_removed_total", "Backups that retention removed after one of this member.")
+	b.removed = r.counter("upkeep_backup_removed_total", "Expired backups that this member has removed.")
 	b.took = r.histograms("upkeep_backup_seconds", "How long backups took, with their verification.", doubling(0.01, 20), "kind")
 	b.size = r.gauges("upkeep_backup_bytes", "Size of this member's last backup in the repository.", "kind")
 	b.held = r.gauge("upkeep_backup_repository_backups", "Backups of this cluster in the repository, when this member last looked.")

@@ -28,7 +28,7 @@ func (i *Inventory) Warnings() (warnings []string) {
 	for _, id := range slices.Sorted(maps.Keys(i.archived)) {
 		warnings = append(warnings, fmt.Sprintf("the manifest of backup %s is archived", id))
 	}
-	return append(warnings, "the retention neither counts nor removes a backup whose manifest it cannot read; "+
+	return append(warnings, "pruning neither counts nor removes a backup whose manifest it cannot read; "+
 		i.describeArchived())
 }
 

@@ -136,7 +136,7 @@ func (o *overseer) begun(e *schedulepb.Event) {
 		return
 	}
 	if !o.open.Open(at) {
-		o.blame(e, "it is outside of the window %s", o.open)
+		o.blame(e, "it is outside of the schedule %s", o.open)
 	}
 	if last := o.defrags[e.Member]; last != nil && at.Sub(time.Unix(0, last.Time)) < defragInterval {
 		o.blame(e, "the last one ended at %s", timeOfDay(time.Unix(0, last.Time)))

@@ -37,7 +37,7 @@ var rareStates = []rareState{
 	{"a running member finds damage", "found damage in the database"},
 	{"a running member recovers from damage", "the database is sound again"},
 	{"the cluster is restored online", "restored a snapshot"},
-	{"a cluster is founded from a backup", "founded a cluster with the restored data"},
+	{"a cluster is founded from a backup", "bootstrapped a cluster with the restored data"},
 	{"a member moves to another address", "this member has moved"},
 	{"a machine sets its data aside", "set the data of this machine aside"},
 	{"a member is forced", "forcing a cluster of one member"},

@@ -20,7 +20,8 @@ func TestPromptDoesNotWait(t *testing.T) {
 	for _, line := range []string{"kill 1 2 3", "start 1", "defrag", "advance until=leader", "start 2 3"} {
 		s.commands <- line
 	}
-	s.out.await(t, "starting m1", "a majority of the members is missing", "a majority of the members is missing", "starting m2", "starting m3")
+	const refused = "the cluster has no quorum"
+	s.out.await(t, "starting m1", refused, refused, "starting m2", "starting m3")
 }
 
 // TestStartWithStuckMember checks that a start does not wait forever for a member that never serves clients.

@@ -149,7 +149,8 @@ func (o *options) followEtcdVariable() error {
 	case o.given["instances"]:
 		return fmt.Errorf("--instances cannot be combined with %s; start one upkeep local for each cluster", etcdVariable)
 	case o.given["data-dir"]: // etcd cannot read every log of Upkeep
-		return fmt.Errorf("--data-dir cannot be combined with %s; name the members of etcd with --etcd", etcdVariable)
+		return fmt.Errorf("--data-dir cannot be combined with %s; name the members that run etcd with --etcd",
+			etcdVariable)
 	}
 	o.Virtual = false
 	for number := 1; number <= localcluster.MaxMembers; number++ {

@@ -56,7 +56,7 @@ func TestBadInput(t *testing.T) {
 		{args: "inspect file --data-dir=", code: exitBadArgs, want: "Error: --data-dir is empty; name a data directory, or omit the flag for running members\n"},
 		{args: "snapshot save \"\"", code: exitBadArgs, want: "Error: the name of the snapshot file is empty\n"},
 		{args: "snapshot status " + damaged, code: exitError, want: "Error: snapshot file integrity check failed. 1 errors found.\nneither meta page is valid\n" +
-			damaged + " is damaged or is not a snapshot; copy it again, or use another one\n"},
+			damaged + " is corrupt or is not a snapshot; copy it again, or use another one\n"},
 		{args: "restore --online --to-revision 4711 --dry-run", code: exitBadArgs, want: "Error: --dry-run cannot be used with --online\n"},
 		{args: "backup prune --cluster-id= --keep-count 3 --repository " + dir, code: exitBadArgs, want: "Error: --cluster-id \"\" is not the ID of a cluster; " +
 			"without this flag, the backups of all clusters are pruned\n"},

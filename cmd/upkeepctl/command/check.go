@@ -154,7 +154,7 @@ func (c fileCheck) file(ctx context.Context, path string) error {
 		return c.damaged(path, slices.Concat(problems, freeList)...)
 	case len(freeList) > 0:
 		fmt.Fprintln(c.out, strings.Join(freeList, "\n"))
-		return errors.New(path + ": the data is sound, but the list of free pages is damaged; " +
+		return errors.New(path + ": the data is sound, but the list of free pages is corrupt; " +
 			"upkeep, a restore and `upkeepctl defrag --data-dir DIR` do not use this list, but etcd does and may overwrite data")
 	}
 	fmt.Fprintf(c.out, "%s is sound\n", path)
@@ -164,7 +164,7 @@ func (c fileCheck) file(ctx context.Context, path string) error {
 // damaged prints the problems of a file, and returns an error with the name of the file.
 func (c fileCheck) damaged(path string, problems ...string) error {
 	fmt.Fprintln(c.out, strings.Join(problems, "\n"))
-	return errors.New(path + " is damaged")
+	return errors.New(path + " is corrupt")
 }
 
 // kindOf returns segmentSuffix for a log segment, snapFileSuffix for a .snap file, and "" for any other file. It

@@ -34,7 +34,7 @@ func TestCorruptOwnRecord(t *testing.T) {
 
 				editSnapshot(t, file, backend.Op{Bucket: schema.Upkeep, Key: key, Value: []byte("\xff\xff")})
 				_, out, errOut := n.run("check " + file)
-				mustSay(t, out+errOut, "cannot be decoded", "is damaged")
+				mustSay(t, out+errOut, "cannot be decoded", "is corrupt")
 
 				restored := cluster.Start(t, cluster.Members(1), cluster.Restored(file))
 				if value, _ := restored.Get("k"); value != "v" {

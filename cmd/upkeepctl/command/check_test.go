@@ -94,7 +94,7 @@ func TestCheckEveryKindOfFile(t *testing.T) {
 		}
 	}
 	got, code := check(dir)
-	for _, want := range []string{dbSound, "m1/member/wal is damaged", ".snap is damaged"} {
+	for _, want := range []string{dbSound, "m1/member/wal is corrupt", ".snap is corrupt"} {
 		if !strings.Contains(got, want) || code != exitError {
 			t.Errorf("exit %d, %q lacks %q", code, got, want)
 		}
@@ -115,8 +115,8 @@ func TestCheckSkipsUnfinishedFiles(t *testing.T) {
 		{"member/snap/tmp-0000000000000002-000000000000001e.snap", ".snap" + temporary, exitOK},
 		{"member/snap/tmp-rebuild.db", "tmp-rebuild.db" + temporary, exitOK},
 		{"restore.part/member/snap/db", "m1/restore.part is not checked", exitOK},
-		{"member/snap/0000000000000002-000000000000001e.snap", "1e.snap is damaged", exitError},
-		{"member/snap/lineage.json", "lineage.json is damaged", exitError},
+		{"member/snap/0000000000000002-000000000000001e.snap", "1e.snap is corrupt", exitError},
+		{"member/snap/lineage.json", "lineage.json is corrupt", exitError},
 		{"tmp-backup.db", "tmp-backup.db", exitError},
 	} {
 		root := t.TempDir()

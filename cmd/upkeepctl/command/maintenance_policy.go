@@ -70,14 +70,16 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.defrag, "defrag", false, "defragment members automatically, as --rule says")
 	flags.StringVar(&f.rule, "rule", "", "condition for defragmenting a member")
 	spanVar(flags, &f.minInterval, "min-interval", 0, "minimum time between two defragmentations of a member")
-	flags.StringVar(&f.window, "window", "", "times at which members may be defragmented, separated by semicolons; empty means any time")
+	flags.StringVar(&f.window, "window", "",
+		"schedule for defragmentations: periods, separated by semicolons; empty means any time")
 	flags.BoolVar(&f.moveLeader, "move-leader", false, "transfer leadership before the leader is defragmented")
 	flags.BoolVar(&f.compactFirst, "compact-first", false, "first compact the history as far as the retention allows")
 	flags.BoolVar(&f.backup, "backup", false, "take backups automatically")
 	flags.StringVar(&f.backupTo, "backup-to", "", "directory or s3:// location of the backups; empty means none")
 	spanVar(flags, &f.backupFullInterval, "backup-full-interval", 0, "time between two full backups")
 	spanVar(flags, &f.backupIncrementalInterval, "backup-incremental-interval", 0, "time between two backups of any kind")
-	flags.StringVar(&f.backupWindow, "backup-window", "", "times at which backups may be taken, separated by semicolons; empty means any time")
+	flags.StringVar(&f.backupWindow, "backup-window", "",
+		"schedule for backups: periods, separated by semicolons; empty means any time")
 	wholeVar(flags, &f.backupKeepCount, "backup-keep-count", "number of full backups to keep; 0 means all")
 	spanVar(flags, &f.backupKeepAge, "backup-keep-age", 0, "how far back a restore must remain possible; 0 means forever")
 	capacityVar(flags, &f.backupKeepBytes, "backup-keep-bytes", "maximum total size of the backups; 0 means no limit")
@@ -164,7 +166,7 @@ func (f *policyFlags) check(cmd *cobra.Command) error {
 	}
 	for _, text := range []string{f.window, f.backupWindow} {
 		if _, err := weekly.Parse(text); errors.As(err, &place) {
-			return badArgs("invalid window\n%s", place.Pointed())
+			return badArgs("invalid schedule\n%s", place.Pointed())
 		}
 	}
 	return nil

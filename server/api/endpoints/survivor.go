@@ -38,7 +38,7 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 		hasServed := len(self.ClientURLs) > 0
 		if hasServed && !e.lacksUsers() {
 			e.Self.Logger.Warn("found no leader since the start; " +
-				"this member answers only requests for its status until a majority runs")
+				"this member answers only requests for its status until the cluster has quorum")
 			e.serveStatus()
 			return
 		}

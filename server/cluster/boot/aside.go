@@ -154,8 +154,9 @@ func (d Dir) checkNothingAside() error {
 	if err != nil || len(old) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s has data of an earlier cluster, so this machine founds no new one. Start the members of that cluster. If there are none, "+
-		"restore the snapshot file snap/db in this directory with `upkeepctl snapshot restore --skip-hash-check`, or delete all directories %s-*",
+	return fmt.Errorf("%s has data of an earlier cluster, so this machine bootstraps no new one. "+
+		"Start the members of that cluster. If there are none, restore the snapshot file snap/db in this directory "+
+		"with `upkeepctl snapshot restore --skip-hash-check`, or delete all directories %s-*",
 		old[len(old)-1], asidePrefix)
 }
 

@@ -472,9 +472,11 @@ func (r *report) wait(logger *zap.Logger, missing, problems []string) {
 	}
 	r.next = now.Add(reportInterval)
 	if len(problems) > 0 {
-		logger.Warn("cannot found or join a cluster yet", zap.Strings("reasons", problems), zap.Strings("missing", missing))
+		logger.Warn("cannot bootstrap or join a cluster yet",
+			zap.Strings("reasons", problems), zap.Strings("missing", missing))
 		return
 	}
-	logger.Info("waiting for the other machines in --join. A missing one may have the data of the cluster. To found a cluster without it, start the others "+
-		"with a list that does not contain it", zap.Strings("missing", missing))
+	logger.Info("waiting for the other machines in --join. A missing one may have the data of the cluster. "+
+		"To bootstrap a cluster without it, start the others with a list that does not contain it",
+		zap.Strings("missing", missing))
 }

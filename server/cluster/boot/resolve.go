@@ -49,8 +49,8 @@ func (n network) resolve(ctx context.Context, list []string) (addresses []addres
 		}
 	}
 	if own, _ := os.Hostname(); len(list) == 1 && n.cfg.Founders == 0 && !isOwnName(list[0], own) {
-		problems = append(problems, fmt.Sprintf("%s is the only machine in --join: if it is to found a cluster of one member, add --founders 1",
-			list[0]))
+		problems = append(problems, fmt.Sprintf("%s is the only machine in --join: "+
+			"to bootstrap a cluster of one member, add --founders 1", list[0]))
 	}
 	return addresses, problems
 }

@@ -120,7 +120,8 @@ func (s Self) screenCallers(answers []Answer) (kept []Answer, doubts []string) {
 		case a.Cluster == 0:
 		case !slices.ContainsFunc(s.List, func(machine string) bool { return !slices.Contains(a.List, machine) }):
 			doubts = append(doubts, fmt.Sprintf("%s, a member of cluster %s, expects a member at the address of this machine. To join that cluster, "+
-				"add %[1]s to --join. To found another one, give it a --join-token-file of its own", a.Entry, strconv.FormatUint(a.Cluster, 16)))
+				"add %[1]s to --join. To bootstrap another one, give it a --join-token-file of its own",
+				a.Entry, strconv.FormatUint(a.Cluster, 16)))
 		}
 	}
 	return kept, doubts
@@ -155,7 +156,8 @@ func (s Self) decideFounding(answers []Answer, doubts []string) Decision {
 			problem("%s has lost its log, and waits for a majority of cluster %s", a.Entry, strconv.FormatUint(a.Cluster, 16))
 			continue
 		case a.Cluster != 0:
-			problem("%s has the data of cluster %s, which has no majority. Start the other members of this cluster with their data. If this data is "+
+			problem("%s has the data of cluster %s, which has no quorum. "+
+				"Start the other members of this cluster with their data. If this data is "+
 				"lost for good, restart %[1]s once with --force-new-cluster", a.Entry, strconv.FormatUint(a.Cluster, 16))
 			continue
 		case twice && s.Founders == 0:
@@ -184,7 +186,7 @@ func (s Self) decideFounding(answers []Answer, doubts []string) Decision {
 	_, listed := entryOf[s.Run]
 	switch {
 	case !listed && len(d.Missing) == 0:
-		problem("no address in --join leads to this machine, so it waits until the others have founded a cluster")
+		problem("no address in --join leads to this machine, so it waits for the others to bootstrap a cluster")
 	case s.Founders != 0 && len(founders) != s.Founders && len(d.Missing)+len(d.Problems) == 0:
 		problem("%d machines answer, and --founders is %d", len(founders), s.Founders)
 	}

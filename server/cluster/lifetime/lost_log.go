@@ -11,7 +11,7 @@ import (
 // --rebuild-from-peers, the member is readmitted as soon as a majority runs without it. Until then, its files stay.
 func (s *Starter) replaceLog(ctx context.Context, cause error) error {
 	if !s.Config.RebuildFromPeers {
-		return fmt.Errorf("%w. If a majority runs without this member, --rebuild-from-peers adds it again", cause)
+		return fmt.Errorf("%w. If the others have quorum, --rebuild-from-peers adds this member again", cause)
 	}
 	var note boot.Note
 	err := s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) (err error) {

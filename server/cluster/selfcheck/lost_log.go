@@ -126,7 +126,7 @@ type LostLogError struct{ Reason string }
 
 func (e *LostLogError) Error() string {
 	return e.Reason + ". A member must not vote with such a log. If the right directory still exists, put it back. " +
-		"Otherwise, if a majority of the cluster works without this member, start it with --rebuild-from-peers: it " +
+		"Otherwise, if the others have quorum without this member, start it with --rebuild-from-peers: it " +
 		"then rejoins as a new member and copies their state. " +
 		"If most members stop in this way, as after copies from different times, stop all, and start only the one " +
 		"with the newest log with --force-new-cluster"

@@ -82,7 +82,7 @@ func Check(p *schedulepb.Policy) []Fault {
 const leastReplaceAfter = 10 * time.Second
 
 func negative(p *schedulepb.Policy) (faults []Fault) {
-	const ofBackups = "the intervals and retention limits of backups"
+	const ofBackups = "the intervals and limits of backups"
 	b := p.GetBackup()
 	for _, setting := range []struct {
 		flag, name string

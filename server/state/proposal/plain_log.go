@@ -67,7 +67,7 @@ func (e *PlainLogError) Error() string {
 	case e.askedForPlain:
 		return refused + "a client has requested it; " + cmdline.Ctl("maintenance plain-log off") + " ends that"
 	}
-	return refused + "a member of etcd is connected"
+	return refused + "a member that runs etcd is connected"
 }
 
 // Is makes the error match the sentinel errors of both the log and the schedule.

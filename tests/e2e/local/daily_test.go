@@ -92,7 +92,7 @@ func TestBackground(t *testing.T) {
 	d.exits(1, "upkeep local kill 2 7", "there is no member 7")
 	d.run("upkeep local kill follower; upkeep local start follower", `m\d was killed`, `m\d serves clients`)
 	d.run("upkeep local remove 2; upkeep local alarm nospace; upkeep local stop 3", "m3 has stopped")
-	d.exits(1, "upkeep local start", "a majority of the members is missing: m3 is stopped")
+	d.exits(1, "upkeep local start", "the cluster has no quorum: m3 is stopped")
 	follower := proc.Spawn(t, d.command("exec upkeep local logs 1 --follow"))
 	follower.Await("ready to serve")
 	d.run("upkeep local stop; upkeep local stop", "the cluster has stopped", "no cluster is running")

@@ -26,7 +26,7 @@ func TestContainedDamageStopsNobody(t *testing.T) {
 		c.MoveLeader(c.Member(0))
 		m, client := c.Member(2), c.NewClient()
 		meetDamage(t, m)
-		if ended := check(t, c); !strings.Contains(ended.Message, m.Name+" is damaged") {
+		if ended := check(t, c); !strings.Contains(ended.Message, m.Name+" is corrupt") {
 			t.Errorf("the comparison says: %s", ended.Message)
 		}
 		expectPuts(t, client)

@@ -47,7 +47,7 @@ func TestPolicyByOperator(t *testing.T) {
 		{"must not be negative", []string{"--backup-to", backups, "--backup-keep-count", "-1"}},
 		{"invalid rule", []string{"--rule", "free >"}},
 		{"expected a figure", []string{"--rule", ""}},
-		{"invalid window", []string{"--backup-window", "sometimes"}},
+		{"invalid schedule", []string{"--backup-window", "sometimes"}},
 		{"absolute", []string{"--backup-to", "relative/path"}},
 		{"neither the full nor the incremental interval", []string{"--backup-to", backups, "--backup-full-interval", "0", "--backup-incremental-interval", "0"}},
 	} {

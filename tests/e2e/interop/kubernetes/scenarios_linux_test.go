@@ -238,7 +238,7 @@ func (r *release) loseMajority() {
 	w.Stop()
 	r.ctl(1, "get", "any key") // after this read, the pod has all writes
 	r.deleteWithVolumes(0, 2)
-	r.logs(0, "which has no majority")
+	r.logs(0, "which has no quorum")
 	r.deploy(fmt.Sprintf(values, "upkeep-1"))
 	r.deletePods(1)
 	r.rolledOut()
