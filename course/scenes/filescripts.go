@@ -61,7 +61,7 @@ func pagesOfFile(t *attempt) {
 	t.answer("This leaf and all above it", "This is called copy-on-write. It protects against crashes, and lets readers see an old state. The price is free pages in the file.")
 }
 
-// largeValues repeats the puts of docs/tour.md, and adds a reader.
+// largeValues repeats the large puts of docs/maintenance.md, and adds a reader.
 func largeValues(t *attempt) {
 	t.start(engine.Settings{})
 	t.settle()

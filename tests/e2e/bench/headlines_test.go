@@ -23,8 +23,8 @@ func TestHeadlines(t *testing.T) {
 		return string(text)
 	}
 	tables, rows := read("docs/benchmarks.md"), headline.FindAllStringSubmatch(read("README.md"), -1)
-	if len(rows) != 7 {
-		t.Fatalf("the README has %d rows with figures, want 7", len(rows))
+	if len(rows) != 3 {
+		t.Fatalf("the README has %d rows with figures, want 3", len(rows))
 	}
 	for _, row := range rows {
 		if cells := "| " + row[2] + " | " + row[3] + " |\n"; !strings.Contains(tables, cells) {

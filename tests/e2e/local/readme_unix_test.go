@@ -62,9 +62,15 @@ func TestReadmeStory(t *testing.T) {
 			})
 		}
 	}
+	_, maintained, _ := strings.Cut(term.output.String(), "--auto-recover-nospace")
+	if strings.Contains(maintained, "is raised") || strings.Contains(maintained, "was refused") {
+		t.Errorf("the cluster does not maintain itself:\n%s", maintained)
+	}
 	term.types("quit\r", "ready> ")
-	if left := must[[]os.DirEntry](t)(os.ReadDir(d.dir)); len(left) > 0 {
-		t.Errorf("the story has left %v, from which the user's own cluster could inherit the quota", left)
+	for _, left := range must[[]os.DirEntry](t)(os.ReadDir(d.dir)) {
+		if name := left.Name(); name != ".cache" && name != "Library" { // undo makes its plan in the user's cache
+			t.Errorf("the story has left %s, from which the user's own cluster could inherit the quota", name)
+		}
 	}
 }
 
@@ -74,18 +80,22 @@ func TestReadmeStoryNeedsEachStep(t *testing.T) {
 	refused := func(printed string) bool { return strings.Contains(printed, "database space exceeded") }
 	lost := func(printed string) bool { return !strings.Contains(printed, "hello") }
 	for _, c := range []struct {
-		without, proof string // the beginnings of commands
-		fails          func(printed string) bool
+		without string // the beginning of a command, or a part of a loop that begins with its semicolon
+		proof   string // the beginning of a command
+		fails   func(printed string) bool
 	}{
 		{"compact", "write 20 ", refused}, {"defrag", "write 20 ", refused}, {"disarm", "write 20 ", refused},
-		{"snapshot", "get", lost}, {"restore", "get", lost},
-		{"maintenance", "write 50 ", refused}, {"advance", "write 50 ", refused},
+		{"undo", "get", lost},
+		{"maintenance", "for ", refused}, {"; wait 10m", "for ", refused},
 	} {
 		t.Run(c.without, func(t *testing.T) {
 			term, steps := startStory(t, newDeveloper(t))
 			for _, step := range steps {
 				if strings.HasPrefix(step.command, c.without) {
 					continue
+				}
+				if strings.HasPrefix(c.without, ";") {
+					step.command = strings.Replace(step.command, c.without, "", 1)
 				}
 				if printed := term.follows(step); strings.HasPrefix(step.command, c.proof) {
 					if !c.fails(printed()) {

@@ -124,7 +124,6 @@ var varying = map[string]string{
 	"http":    `"(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse|hash)": ?"?\d+"?|(?m:^[0-9a-f]+,)|` + size,
 	"members": `leader|follower|\d+ %|` + size,
 	"sizing":  `:\d{5}\b`,
-	"tour":    `\bm\d\b|\d+ %|revision\s+\d+|` + size,
 }
 
 // matches reports whether a command has printed the output that the page shows.

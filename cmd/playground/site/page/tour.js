@@ -1,4 +1,4 @@
-// The tour of docs/tour.md, which is the guide of a cluster without a lesson.
+// A tour of a full database, which is the guide of a cluster without a lesson.
 import { byID, commandText, element, paragraphs } from "./dom.js";
 import { forEtcd } from "./guide.js";
 
