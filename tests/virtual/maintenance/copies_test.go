@@ -17,7 +17,7 @@ import (
 )
 
 // TestCostOfRoom measures how much a member copies to make room under random overwrites. With -v, it prints the figures
-// for docs/sizing.md.
+// for docs/benchmarks.md.
 func TestCostOfRoom(t *testing.T) {
 	longrun.Only(t)
 	const quota, valueBytes, keysInWrite = 16 << 20, 900, 100
