@@ -17,7 +17,7 @@ import (
 
 // fact is a way in which a member is not well.
 type fact struct {
-	row     string // the first cell of its row in the manual
+	row     string // the first cell of its row in testdata/unwell.md
 	options []cluster.Option
 	// begin makes the fact true of m, which is a follower. It lasts until end is called.
 	begin func(t *testing.T, c *cluster.Cluster, m *cluster.Member) (end func())
@@ -30,7 +30,10 @@ func facts() []fact {
 		{row: "its WAL hangs", begin: stalls(stall.Log, 1)},
 		{row: "commits hang", begin: stalls(stall.Commit, 1)},
 		{row: "commits fail", begin: failCommits},
-		{row: "either, and its batches are full", begin: stalls(stall.Commit, 30), options: with(smallBatches)},
+		{
+			row:   "commits hang or fail, and the memory for them is full",
+			begin: stalls(stall.Commit, 30), options: with(smallBatches),
+		},
 		{row: "it has found corruption", begin: corruptValue, options: with(rebuilds)},
 		{row: "the CORRUPT alarm", begin: raises(etcdserverpb.AlarmType_CORRUPT)},
 		{row: "split brain, on the forced side", begin: beForced},

@@ -29,13 +29,33 @@ import (
 // The columns of the table that are evaluated as PromQL. All others have a text.
 const metricColumn, alertColumn = "metric", "alert"
 
-// TestUnwellMember executes the table in docs/metrics.md. Its rows are the facts, and its columns the places in which
-// people look. A cell has what the place shows while the fact lasts, or the number of the reason why it shows nothing.
-// After the fact, no place may show anything.
+// unwellTable is the file with the facts as its rows, and the places in which people look as its columns. A cell has
+// what the place shows while the fact lasts, or the number of the reason why it shows nothing.
+const unwellTable = "testdata/unwell.md"
+
+// TestUnwellInManual checks that the short table in docs/metrics.md agrees with unwellTable.
+func TestUnwellInManual(t *testing.T) {
+	rows, reasons := readTable(t, unwellTable)
+	shown, _ := readTable(t, "../../docs/metrics.md")
+	if len(shown) != len(rows) {
+		t.Errorf("the manual has %d of %d rows", len(shown), len(rows))
+	}
+	for name, row := range rows {
+		ready := row["/readyz"]
+		if slices.Contains(reasons, ready) {
+			ready = "200"
+		}
+		if got := shown[name]; got[alertColumn] != row[alertColumn] || got["/readyz"] != ready {
+			t.Errorf("%s: the manual has %v, want %s and %s", name, got, row[alertColumn], ready)
+		}
+	}
+}
+
+// TestUnwellMember executes unwellTable. After a fact has ended, no place may show anything.
 func TestUnwellMember(t *testing.T) {
-	rows, reasons := readTable(t)
+	rows, reasons := readTable(t, unwellTable)
 	if len(rows) != len(facts()) {
-		t.Errorf("the manual has %d rows for %d facts", len(rows), len(facts()))
+		t.Errorf("the table has %d rows for %d facts", len(rows), len(facts()))
 	}
 	for _, f := range facts() {
 		t.Run(f.row, func(t *testing.T) {
@@ -76,8 +96,8 @@ func TestUnwellMember(t *testing.T) {
 }
 
 // readTable returns the cells of the table by their row and their column, and the cells that stand for its reasons.
-func readTable(t *testing.T) (rows map[string]map[string]string, reasons []string) {
-	page, err := os.ReadFile("../../docs/metrics.md")
+func readTable(t *testing.T, path string) (rows map[string]map[string]string, reasons []string) {
+	page, err := os.ReadFile(path)
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## A member that is not well\n")
 	section, _, _ = strings.Cut(section, "\n## ")

@@ -18,7 +18,7 @@ import (
 // paused process continues.
 //
 // A stall counts as a member that is down. /livez and /health?serializable=true pass, because a restart would not
-// repair the disk. docs/metrics.md has the table of all places that show it.
+// repair the disk. packaging/monitoring/testdata/unwell.md lists all places that show a stall.
 type LogStall struct {
 	Self *self.Self
 	Boot *boot.Boot

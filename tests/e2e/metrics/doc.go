@@ -4,8 +4,8 @@
 //   - the change of every series, on every member (values_test.go);
 //   - the lines that the members have logged (logs_test.go).
 //
-// At the end, it compares the types, labels and buckets of the metrics (shapes_test.go). Tables in docs/metrics.md list
-// the other differences with their reasons, and the tests fail if a table is not exactly right.
+// At the end, it compares the types, labels and buckets of the metrics (shapes_test.go). A table in docs/metrics.md
+// must give the reason for each metric that differs.
 //
 // Nothing depends on the speed of the machine. Scenarios wait for metrics, because polling with calls would change
 // these metrics. A comparison is repeated until it succeeds, because followers apply entries later. And requests are

@@ -77,7 +77,7 @@ func (p *pair) compareLines(ours, theirs observation) (differences []string) {
 	}
 	for _, l := range theirs.lines {
 		same := candidates[l.message]
-		if !p.isWanted(l) || len(same) == 0 && isIncidental(l) {
+		if !isWanted(l) || len(same) == 0 && isIncidental(l) {
 			continue
 		}
 		if !slices.ContainsFunc(same, func(our line) bool { return covers(our, l) }) {
@@ -88,9 +88,22 @@ func (p *pair) compareLines(ours, theirs observation) (differences []string) {
 	return differences
 }
 
+// onlyInEtcd has the beginnings of the messages that Upkeep does not log.
+var onlyInEtcd = []string{
+	// It lists the steps of etcd's code for a slow request.
+	"trace",
+	// etcd closes and opens the database. Upkeep replaces its file while requests continue.
+	"Opening", "closing old", "closed old", "grpc service status changed",
+	// The database is the snapshot, and members keep the Raft log for those that lag.
+	"triggering snapshot", "skip compaction",
+	// A Raft snapshot from the leader has one file, which is installed in one step.
+	"sending merged", "sent merged", "sent database snapshot to writer", "saved database", "applied incoming",
+	"applySnapshot", "restor", "removing old", "removed old", "adding peers", "added peers",
+}
+
 // isWanted reports whether Upkeep should have a line of etcd.
-func (p *pair) isWanted(l line) bool {
-	listed := slices.ContainsFunc(p.onlyInEtcd, func(start string) bool { return strings.HasPrefix(l.message, start) })
+func isWanted(l line) bool {
+	listed := slices.ContainsFunc(onlyInEtcd, func(start string) bool { return strings.HasPrefix(l.message, start) })
 	ofStart := ofStarts.MatchString(l.message) || strings.Contains(l.text("request"), "cluster_")
 	return ofEvents.MatchString(l.text("caller")) && !ofStart && !listed
 }

@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"flag"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -77,7 +76,6 @@ func TestAutomaticCompaction(t *testing.T) {
 type pair struct {
 	t            *testing.T
 	upkeep, etcd *side
-	onlyInEtcd   []string // the beginnings of the messages that the manual lists
 }
 
 func startPair(t *testing.T, members int, flags ...string) *pair {
@@ -88,7 +86,6 @@ func startPair(t *testing.T, members int, flags ...string) *pair {
 	}
 	p := &pair{t: t, etcd: newSide(t, etcd, members, flags)}
 	p.upkeep = newSide(t, upkeep, members, slices.Concat(flags, flagsOfUpkeep))
-	p.onlyInEtcd = slices.Collect(maps.Keys(table(t, "Logs")))
 	p.onBoth((*side).start)
 	return p
 }

@@ -46,8 +46,8 @@ var (
 	ofMembers = regexp.MustCompile(`(op|type)="(Maintenance|RetentionSample|ClusterMemberAttrSet|ClusterVersionSet)"`)
 )
 
-// tolerated reports whether the series of a metric are close enough. docs/metrics.md states these tolerances. own is
-// the number of commands that the members have proposed for themselves.
+// tolerated reports whether the series of a metric are close enough. own is the number
+// of commands that the members have proposed for themselves.
 func tolerated(metric string, ours, theirs change, own float64) bool {
 	near := func(a, b, share, amount float64) bool { return math.Abs(a-b) <= share*math.Abs(b)+amount }
 	switch metric {
