@@ -130,7 +130,7 @@ func install(t *testing.T) string {
 	return dir
 }
 
-// TestShortExample runs the first example in docs/testing-any-language.md.
+// TestShortExample runs the example in docs/testing-any-language.md that needs no package.
 func TestShortExample(t *testing.T) {
 	t.Parallel()
 	proc.Needs(t, "python3")
@@ -140,6 +140,15 @@ func TestShortExample(t *testing.T) {
 		t.Fatal("the page has no example in Python")
 	}
 	run(t, ".", "", "python3", "-c", code)
+}
+
+// TestPytestExampleIsTested checks that the page's example for pytest is among the tests that TestServices runs.
+func TestPytestExampleIsTested(t *testing.T) {
+	_, code, _ := strings.Cut(readFile(t, page), "```py\n")
+	code, _, found := strings.Cut(code, "```")
+	if !found || !strings.HasPrefix(readFile(t, "services/python/test_worker.py"), code) {
+		t.Errorf("services/python/test_worker.py does not begin with the example:\n%s", code)
+	}
 }
 
 // TestReadmeIsTested checks that the test in the README is among those that TestServices runs.

@@ -170,7 +170,8 @@ func TestCatalog(t *testing.T) {
 func TestRecipesAreTested(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/testing-maintenance.md")
 	check(t, err)
-	source := []byte(readFile(t, catalog+"/recipes_test.go") + readFile(t, janitor+"/recipes_test.go"))
+	source := []byte(readFile(t, catalog+"/recipes_test.go") + readFile(t, janitor+"/recipes_test.go") +
+		readFile(t, "services/go/worker_test.go"))
 	words := func(text []byte) string { return strings.Join(strings.Fields(string(text)), " ") }
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(page, -1)
 	if recipes := strings.Count(string(source), "func TestRecipe"); len(blocks) != recipes {
@@ -178,7 +179,7 @@ func TestRecipesAreTested(t *testing.T) {
 	}
 	for _, block := range blocks {
 		if !strings.Contains(words(source), "{ "+words(block[1])+" }") {
-			t.Errorf("this recipe is in neither %s nor %s:\n%s", catalog, janitor, block[1])
+			t.Errorf("no example has this recipe:\n%s", block[1])
 		}
 	}
 }

@@ -68,7 +68,8 @@ func TestJobOfACrashedWorkerIsClaimedAgain(t *testing.T) {
 	mustClaim(t, b, "report")
 }
 
-func TestIsolatedWorkerCannotFinish(t *testing.T) {
+// TestRecipeLostLease checks that an isolated worker cannot finish its job. It is in docs/testing-maintenance.md.
+func TestRecipeLostLease(t *testing.T) {
 	etcd, a, b := start(t)
 	check(t, a.Submit(t.Context(), "report"))
 	mustClaim(t, a, "report")
