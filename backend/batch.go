@@ -28,6 +28,7 @@ type pending struct {
 	entries    int    // number of sealed entries
 	index      uint64 // of the last sealed entry
 	term       uint64 // of the last sealed entry
+	annotation Op     // of the last sealed entry that has one
 	// done is closed when the batch is durable or has been dropped.
 	done     chan struct{}
 	err      error // valid after done is closed: nil if the batch is durable
@@ -51,9 +52,10 @@ func (p *pending) sealedCount() int { return p.sealedRows + p.sealedOps }
 // Batch collects the effects of one log entry, from Begin to Commit. Only the apply goroutine may
 // use it, and not after Commit.
 type Batch struct {
-	p      *pipeline
-	target *pending
-	sealed bool
+	p          *pipeline
+	target     *pending
+	sealed     bool
+	annotation Op
 }
 
 // Put sets a key in any bucket except Key. It takes ownership of key and value. Views do not see
@@ -65,6 +67,14 @@ func (t *Batch) Put(bucket schema.Bucket, key, value []byte) {
 // Delete removes a key from any bucket except Key. It takes ownership of key.
 func (t *Batch) Delete(bucket schema.Bucket, key []byte) {
 	t.op(Op{Bucket: bucket, Key: key, Delete: true})
+}
+
+// Annotate sets a key in the bucket Upkeep that nearly every entry changes. Like the index of the entry, it is written
+// once for each commit, after all other operations, and does not count towards the size of a batch. All calls must
+// name the same key. Annotate takes ownership of value.
+func (t *Batch) Annotate(key, value []byte) {
+	t.mustBeOpen()
+	t.annotation = Op{Bucket: schema.Upkeep, Key: key, Value: value}
 }
 
 func (t *Batch) op(o Op) {
@@ -103,7 +113,7 @@ func (t *Batch) Append(key, value []byte) {
 func (t *Batch) Commit(index, term uint64) {
 	t.mustBeOpen()
 	t.sealed = true
-	t.p.seal(t.target, index, term)
+	t.p.seal(t.target, index, term, t.annotation)
 }
 
 func (t *Batch) mustBeOpen() {

@@ -247,6 +247,9 @@ http:
     - selector: upkeep.inspect.v1.Inspect.Writers
       post: /v3/inspect/writers
       body: "*"
+    - selector: upkeep.inspect.v1.Inspect.Times
+      post: /v3/inspect/times
+      body: "*"
     - selector: upkeep.inspect.v1.Inspect.File
       post: /v3/inspect/file
       body: "*"

@@ -24,7 +24,6 @@ var (
 
 func (c *Cluster) Settings() *Settings     { return &c.settings }
 func (c *Cluster) Bubble() *vclock.Bubble  { return c.bubble }
-func (c *Cluster) SnapshotFile() string    { return c.files.snapshots[defaultSnapshot] }
 func (p *Processes) Noticing() sync.Locker { return &p.noticing }
 
 func (c *Cluster) Command(ctx context.Context, do func(context.Context) (string, error)) (string, error) {

@@ -31,7 +31,7 @@ func TestInterruptedRestore(t *testing.T) {
 	_, err := c.Command(t.Context(), func(ctx context.Context) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
-		return c.RestoreAll(ctx, c.SnapshotFile(), 0)
+		return c.RestoreAll(ctx, c.SnapshotFile(t.Context(), "snapshot"), 0)
 	})
 	if Do(t, c, "restart 1"); Count(t, Connect(t, c), "saved") != 1 {
 		t.Errorf("the key is lost: %v", err)
@@ -40,7 +40,7 @@ func TestInterruptedRestore(t *testing.T) {
 
 func TestDamagedSnapshotLeavesTheCluster(t *testing.T) {
 	c := withSnapshot(t)
-	path := c.SnapshotFile()
+	path := c.SnapshotFile(t.Context(), "snapshot")
 	for _, damage := range []func() error{
 		func() error {
 			return os.WriteFile(path, []byte(strings.ReplaceAll(string(Must(os.ReadFile(path))), "saved", "Saved")), 0o600)

@@ -53,6 +53,8 @@ type moment struct {
 	applied time.Time
 }
 
+const startFormat = "2006-01-02T15:04:05.000Z"
+
 // keptMoments is the maximum number of lines in the timeline.
 const keptMoments = 300
 
@@ -199,11 +201,12 @@ func (t *Timeline) Text() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var b strings.Builder
+	clock := "virtual"
 	if t.RealTime {
-		b.WriteString("Timeline of the cluster, in real time:")
-	} else {
-		b.WriteString("Timeline of the cluster, in virtual time:")
+		clock = "real"
 	}
+	// The start relates the lines to the times of revisions, and to those in the logs of the members.
+	fmt.Fprintf(&b, "Timeline of the cluster, in %s time from %s:", clock, t.begin.UTC().Format(startFormat))
 	if t.omitted > 0 {
 		fmt.Fprintf(&b, "\n(%d of the older lines are omitted)", t.omitted)
 	}

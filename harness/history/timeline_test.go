@@ -34,6 +34,7 @@ func TestTimeline(t *testing.T) {
 	}
 	text := Do(t, c, "timeline")
 	HasLines(t, text,
+		`^Timeline of the cluster, in virtual time from \d{4}-\d\d-\d\dT[\d:]{8}\.\d{3}Z:$`,
 		`^ +0\.000s  m\d +leads$`,
 		`a +grant a lease of 10 s -> lease [0-9a-f]+$`,
 		`a +if create\(`+key+`\) = 0: put `+key+`="" with lease .* -> revision \d+$`,

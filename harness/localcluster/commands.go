@@ -23,6 +23,11 @@ func (p Plan) Supports(v verbs.Verb) bool { return p.Virtual || !v.Virtual }
 // Supports implements verbs.Cluster.
 func (c *Cluster) Supports(v verbs.Verb) bool { return c.engine.Supports(v) }
 
+// SnapshotFile is engine.Cluster.SnapshotFile.
+func (c *Cluster) SnapshotFile(ctx context.Context, name string) string {
+	return c.engine.SnapshotFile(ctx, name)
+}
+
 // Offer supplies a login for the commands that members refuse while authentication is enabled.
 func (c *Cluster) Offer(login fleet.Login) { c.engine.Offer(login) }
 

@@ -1027,11 +1027,11 @@ var File_proto_etcdserverpb_raft_internal_proto protoreflect.FileDescriptor
 
 const file_proto_etcdserverpb_raft_internal_proto_rawDesc = "" +
 	"\n" +
-	"&proto/etcdserverpb/raft_internal.proto\x12\x13upkeep.etcdserverpb\x1a\x1cproto/etcdserverpb/rpc.proto\x1a\x1fproto/schedulepb/schedule.proto\"`\n" +
+	"&proto/etcdserverpb/raft_internal.proto\x12\x13upkeep.etcdserverpb\x1a\x1cproto/etcdserverpb/rpc.proto\x1a\x1fproto/schedulepb/schedule.proto\"h\n" +
 	"\rRequestHeader\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12\x1a\n" +
 	"\busername\x18\x02 \x01(\tR\busername\x12#\n" +
-	"\rauth_revision\x18\x03 \x01(\x04R\fauthRevision\"\xd8\x16\n" +
+	"\rauth_revision\x18\x03 \x01(\x04R\fauthRevisionJ\x06\b\xe8\a\x10\xe9\a\"\xd8\x16\n" +
 	"\x13InternalRaftRequest\x12:\n" +
 	"\x06header\x18d \x01(\v2\".upkeep.etcdserverpb.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x127\n" +

@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Inspect_Key_FullMethodName      = "/upkeep.inspect.v1.Inspect/Key"
 	Inspect_History_FullMethodName  = "/upkeep.inspect.v1.Inspect/History"
+	Inspect_Times_FullMethodName    = "/upkeep.inspect.v1.Inspect/Times"
 	Inspect_Usage_FullMethodName    = "/upkeep.inspect.v1.Inspect/Usage"
 	Inspect_Writers_FullMethodName  = "/upkeep.inspect.v1.Inspect/Writers"
 	Inspect_File_FullMethodName     = "/upkeep.inspect.v1.Inspect/File"
@@ -43,12 +44,15 @@ const (
 // and values are truncated but have their true size next to them. In the descriptions of the limits, brackets contain
 // the default and the largest value.
 //
-// Key, History and Usage require permission to read the requested keys. All other calls require the role root.
+// Key, History and Usage require permission to read the requested keys, and any user may call Times. All other calls
+// require the role root.
 type InspectClient interface {
 	// Key returns the stored history of one key.
 	Key(ctx context.Context, in *KeyRequest, opts ...grpc.CallOption) (*KeyResponse, error)
 	// History returns the changes of a range of keys, by revision.
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryResponse, error)
+	// Times returns when the revisions were written. It first waits until the member has caught up.
+	Times(ctx context.Context, in *TimesRequest, opts ...grpc.CallOption) (*TimesResponse, error)
 	// Usage returns the space that keys use, by prefix. It sends intermediate results about once per second, and finally
 	// the complete result.
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[UsageResponse], error)
@@ -90,6 +94,16 @@ func (c *inspectClient) History(ctx context.Context, in *HistoryRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(HistoryResponse)
 	err := c.cc.Invoke(ctx, Inspect_History_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *inspectClient) Times(ctx context.Context, in *TimesRequest, opts ...grpc.CallOption) (*TimesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TimesResponse)
+	err := c.cc.Invoke(ctx, Inspect_Times_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -194,12 +208,15 @@ func (c *inspectClient) Leases(ctx context.Context, in *LeasesRequest, opts ...g
 // and values are truncated but have their true size next to them. In the descriptions of the limits, brackets contain
 // the default and the largest value.
 //
-// Key, History and Usage require permission to read the requested keys. All other calls require the role root.
+// Key, History and Usage require permission to read the requested keys, and any user may call Times. All other calls
+// require the role root.
 type InspectServer interface {
 	// Key returns the stored history of one key.
 	Key(context.Context, *KeyRequest) (*KeyResponse, error)
 	// History returns the changes of a range of keys, by revision.
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)
+	// Times returns when the revisions were written. It first waits until the member has caught up.
+	Times(context.Context, *TimesRequest) (*TimesResponse, error)
 	// Usage returns the space that keys use, by prefix. It sends intermediate results about once per second, and finally
 	// the complete result.
 	Usage(*UsageRequest, grpc.ServerStreamingServer[UsageResponse]) error
@@ -232,6 +249,9 @@ func (UnimplementedInspectServer) Key(context.Context, *KeyRequest) (*KeyRespons
 }
 func (UnimplementedInspectServer) History(context.Context, *HistoryRequest) (*HistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
+}
+func (UnimplementedInspectServer) Times(context.Context, *TimesRequest) (*TimesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Times not implemented")
 }
 func (UnimplementedInspectServer) Usage(*UsageRequest, grpc.ServerStreamingServer[UsageResponse]) error {
 	return status.Error(codes.Unimplemented, "method Usage not implemented")
@@ -310,6 +330,24 @@ func _Inspect_History_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(InspectServer).History(ctx, req.(*HistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Inspect_Times_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TimesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InspectServer).Times(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Inspect_Times_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InspectServer).Times(ctx, req.(*TimesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -465,6 +503,10 @@ var Inspect_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "History",
 			Handler:    _Inspect_History_Handler,
+		},
+		{
+			MethodName: "Times",
+			Handler:    _Inspect_Times_Handler,
 		},
 		{
 			MethodName: "Writers",

@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
+	"github.com/upkeep-kv/upkeep/mvcc/times"
 	"github.com/upkeep-kv/upkeep/server/maintenance/backups"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
@@ -50,7 +51,7 @@ func openPacedMember(t testing.TB, path string, g *pace.Governor) *member {
 	view.Close()
 	t.Cleanup(m.close)
 	m.source = &backups.Source{
-		Backend: m.backend, Store: m.store,
+		Backend: m.backend, Store: m.store, Record: new(times.Record),
 		Known: func(after int64) []backup.Sample { return m.known }, Logger: zap.NewNop(),
 	}
 	return m

@@ -8,6 +8,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/mvcc/times"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -30,6 +31,8 @@ type Source interface {
 	CompactRevision() int64
 	// Samples returns the recorded samples with revisions greater than rev, in ascending order.
 	Samples(rev int64) []Sample
+	// Times returns the times of the revisions greater than rev, and maybe of earlier ones.
+	Times(rev int64) times.Table
 }
 
 // Scan reads a range of a bucket.

@@ -14,8 +14,8 @@ import (
 )
 
 // The wall clock of a cluster may jump: a machine starts with a wrong clock, or a new leader's clock differs by hours.
-// Members share only one kind of data that depends on the wall clock: the time samples for the retention of history.
-// Leases and elections use the monotonic clock.
+// Members share two kinds of data that depend on the wall clock: the times of revisions, and the samples for the
+// retention of history. Leases and elections use the monotonic clock.
 //
 // Each bubble starts in the year 2000. If a cluster continues in a second bubble, its clock therefore jumps back. It
 // jumps forward if the second bubble first lets more time pass than the first one took.

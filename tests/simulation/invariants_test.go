@@ -32,6 +32,8 @@ type seen struct {
 		leaders   map[uint64]uint64       // by term
 		revisions map[uint64]int64        // by index
 		parts     map[uint64]parts        // by index
+		appended  map[uint64][]appended   // by index
+		written   map[int64]int64         // the seconds of revisions
 		led       map[*cluster.Member]won // the last term that each machine has won
 		apart     map[*cluster.Member]bool
 		// snapshots has the index of the last snapshot that raft has accepted on each member, or has started from.
@@ -64,6 +66,7 @@ func (s *seen) forgetCluster() {
 	s.log.Lock()
 	defer s.log.Unlock()
 	s.log.leaders, s.log.revisions = map[uint64]uint64{}, map[uint64]int64{}
+	s.log.appended, s.log.written = map[uint64][]appended{}, map[int64]int64{}
 	s.log.parts, s.log.led = map[uint64]parts{}, map[*cluster.Member]won{}
 }
 
@@ -125,6 +128,7 @@ func (r *run) check() {
 	for _, m := range r.up() {
 		if !r.suspects.isHarmed(m.Name) { // otherwise, a hash would find the damage before any client
 			r.checkHash(m, lowest)
+			r.checkTimes(m)
 			r.verifyMeanwhile(m)
 		}
 	}
@@ -147,6 +151,8 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 	case e.Kind == raftnode.Replaced:
 		s.snapshots[m] = e.Index
 	case r.t.Failed() || s.apart[m]:
+	case e.Kind == raftnode.Appended:
+		r.noteAppendLocked(m, e)
 	case e.Kind == raftnode.Sending:
 		routine.Signal(r.seen.transfers)
 	case e.Kind == raftnode.Stood && e.Standing.Role == "leader":
@@ -162,6 +168,7 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 		}
 		s.revisions[e.Index] = e.Revision
 		r.checkPartsLocked(m, e.Index)
+		r.checkTimeLocked(m, e)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
@@ -80,6 +81,12 @@ func (a attached) Status(ctx context.Context) (status verbs.Status, err error) {
 func (a attached) Members(ctx context.Context) (members []control.Member, err error) {
 	err = a.call(ctx, http.MethodGet, "/local/members", fleet.Login{}, &members)
 	return members, err
+}
+
+func (a attached) SnapshotFile(ctx context.Context, name string) (path string) {
+	// After an error, the name counts as a path, and the command reports it as missing.
+	_ = a.call(ctx, http.MethodGet, "/local/snapshot?name="+url.QueryEscape(name), fleet.Login{}, &path)
+	return path
 }
 
 func (a attached) DialServing(ctx context.Context) (*grpc.ClientConn, error) {

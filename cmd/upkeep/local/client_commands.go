@@ -1,7 +1,11 @@
 package local
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"io/fs"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -96,14 +100,22 @@ func (p *prompt) runClient(ctx context.Context, c *shell.Call) error {
 	if words := vocabulary.Operands(c.Args); len(words) > 0 && selfReporting[words[0]] != "" {
 		defer p.out.omitReports(selfReporting[words[0]])()
 	}
-	c.Args = withSnapshotPaths(c.Args, p.dir)
+	c.Args = withSnapshotPaths(c.Args, func(name string) string { return p.sourcePath(ctx, name) })
 	program := p.client()
 	program.Patient = p.script
 	return program.Run(ctx, c)
 }
 
-// withSnapshotPaths replaces the names of the snapshots in dir with their files, where upkeepctl expects a source.
-func withSnapshotPaths(args []string, dir string) []string {
+// sourcePath returns the file of the snapshot with a name. It returns the name if there is none, or if a file has it.
+func (p *prompt) sourcePath(ctx context.Context, name string) string {
+	if _, err := os.Stat(name); p.virtual && errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(p.cluster.SnapshotFile(ctx, name), name)
+	}
+	return snapshotOrPath(p.dir, name)
+}
+
+// withSnapshotPaths passes each argument to pathOf in whose place upkeepctl expects a source.
+func withSnapshotPaths(args []string, pathOf func(name string) string) []string {
 	operands := vocabulary.Operands(args)
 	if len(operands) == 0 || !slices.Contains([]string{"diff", "export", "import", "undo", "inspect"}, operands[0]) {
 		return args
@@ -116,9 +128,9 @@ func withSnapshotPaths(args []string, dir string) []string {
 			strings.Trim(args[i], "0123456789") != "" // a number is a revision
 		switch {
 		case isJoined && (flag == "--from" || flag == "--data-dir"):
-			args[i] = flag + "=" + snapshotOrPath(dir, value)
+			args[i] = flag + "=" + pathOf(value)
 		case args[i-1] == "--from", args[i-1] == "--data-dir", isOperand && takesOperands:
-			args[i] = snapshotOrPath(dir, args[i])
+			args[i] = pathOf(args[i])
 		}
 	}
 	return args

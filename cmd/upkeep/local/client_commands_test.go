@@ -23,7 +23,8 @@ func TestSourcesIncludeTheNamedSnapshots(t *testing.T) {
 		"diff monday 7 --prefix monday": "diff FILE 7 --prefix monday", "undo 7 --from=monday": "undo 7 --from=FILE",
 		"inspect key monday --data-dir monday": "inspect key monday --data-dir FILE", "get monday": "get monday",
 	} {
-		got := strings.Join(withSnapshotPaths(strings.Fields(line), dir), " ")
+		pathOf := func(name string) string { return snapshotOrPath(dir, name) }
+		got := strings.Join(withSnapshotPaths(strings.Fields(line), pathOf), " ")
 		if got != strings.ReplaceAll(want, "FILE", engine.KeptPath(dir, "monday")) {
 			t.Errorf("%q becomes %q, want %q", line, got, want)
 		}

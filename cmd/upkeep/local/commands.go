@@ -35,6 +35,7 @@ type promptCluster interface {
 	client.Cluster
 	labrun.Observed
 	Supports(verbs.Verb) bool
+	SnapshotFile(ctx context.Context, name string) string
 	// command executes a command of the cluster, and prints its answer. The login may be empty.
 	command(ctx context.Context, words []string, login fleet.Login) error
 	commandEnviron() []string

@@ -139,9 +139,7 @@ func (u *undoRun) newPlan(ctx context.Context, path string) (*undo.Plan, error) 
 	if u.from == "" {
 		return u.job.Plan(ctx, nil, u.first, u.last, path)
 	}
-	history := &storedHistory{app: u.app, request: u.source()}
-	defer history.close()
-	plan, err := u.job.Plan(ctx, history, u.first, u.last, path)
+	plan, err := u.job.Plan(ctx, u.history, u.first, u.last, path)
 	if errors.Is(err, undo.ErrOtherCluster) || errors.Is(err, undo.ErrUnconfirmed) {
 		err = fmt.Errorf("cannot use the revisions of %s: %w", u.from, err)
 	}

@@ -4,10 +4,11 @@ import (
 	"fmt"
 
 	"github.com/upkeep-kv/upkeep/internal/bytesize"
+	"github.com/upkeep-kv/upkeep/mvcc/times"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
-// Key prints the history of a key. If compactAt is not 0, the last column shows the effect of a compaction at that
+// Key prints the history of a key. If compactAt is not 0, it shows the effect of a compaction at that
 // revision. isPrefix is set if the key has no history, but longer keys have one.
 func (p *Inspect) Key(key string, r *inspectpb.KeyResponse, compactAt int64, isPrefix bool) error {
 	if done, err := p.asJSON(r); done {
@@ -23,10 +24,10 @@ func (p *Inspect) Key(key string, r *inspectpb.KeyResponse, compactAt int64, isP
 	}
 	columns := []column{
 		{name: "REVISION", right: true}, {name: "VERSION", right: true}, {name: "CREATED AT", right: true}, {name: "LEASE"},
-		{name: "SIZE", right: true}, {name: "VALUE", elastic: true}, {name: "REMOVED AT"},
+		{name: "SIZE", right: true}, {name: "VALUE", elastic: true}, {name: "REMOVED AT"}, {name: "TIME"},
 	}
 	if compactAt > 0 {
-		columns[len(columns)-1].name = fmt.Sprintf("COMPACTION AT %d", compactAt)
+		columns[len(columns)-2].name = fmt.Sprintf("COMPACTION AT %d", compactAt)
 	}
 	var rows [][]string
 	kept := 0
@@ -39,7 +40,7 @@ func (p *Inspect) Key(key string, r *inspectpb.KeyResponse, compactAt int64, isP
 				kept++
 			}
 		}
-		rows = append(rows, append(changeCells(c), fate))
+		rows = append(rows, append(changeCells(c), fate, writtenText(c.WrittenFrom, c.WrittenTo)))
 	}
 	if err := p.table(columns, rows); err != nil {
 		return err
@@ -74,6 +75,17 @@ func changeCells(c *inspectpb.Change) []string {
 	}
 	size := bytesize.Text(c.ValueBytes)
 	return []string{revision, fmt.Sprint(c.Version), fmt.Sprint(c.CreateRevision), lease, size, value}
+}
+
+// writtenText returns the seconds in which a revision may have been written, as diff and undo accept them.
+func writtenText(from, to int64) string {
+	switch from {
+	case 0:
+		return "unknown"
+	case to:
+		return times.Text(from)
+	}
+	return times.Text(from) + ".." + times.Text(to)
 }
 
 func removedText(removedBy int64) string {

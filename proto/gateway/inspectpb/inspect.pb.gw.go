@@ -90,6 +90,33 @@ func local_request_Inspect_History_0(ctx context.Context, marshaler runtime.Mars
 	return msg, metadata, err
 }
 
+func request_Inspect_Times_0(ctx context.Context, marshaler runtime.Marshaler, client extInspectpb.InspectClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq extInspectpb.TimesRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.Times(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_Inspect_Times_0(ctx context.Context, marshaler runtime.Marshaler, server extInspectpb.InspectServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq extInspectpb.TimesRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	msg, err := server.Times(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 func request_Inspect_Usage_0(ctx context.Context, marshaler runtime.Marshaler, client extInspectpb.InspectClient, req *http.Request, pathParams map[string]string) (extInspectpb.Inspect_UsageClient, runtime.ServerMetadata, error) {
 	var (
 		protoReq extInspectpb.UsageRequest
@@ -348,6 +375,26 @@ func RegisterInspectHandlerServer(ctx context.Context, mux *runtime.ServeMux, se
 		}
 		forward_Inspect_History_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_Inspect_Times_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/upkeep.inspect.v1.Inspect/Times", runtime.WithHTTPPathPattern("/v3/inspect/times"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_Inspect_Times_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Inspect_Times_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 
 	mux.Handle(http.MethodPost, pattern_Inspect_Usage_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		err := status.Error(codes.Unimplemented, "streaming calls are not yet supported in the in-process transport")
@@ -569,6 +616,23 @@ func RegisterInspectHandlerClient(ctx context.Context, mux *runtime.ServeMux, cl
 		}
 		forward_Inspect_History_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_Inspect_Times_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/upkeep.inspect.v1.Inspect/Times", runtime.WithHTTPPathPattern("/v3/inspect/times"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_Inspect_Times_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Inspect_Times_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPost, pattern_Inspect_Usage_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -711,6 +775,7 @@ func RegisterInspectHandlerClient(ctx context.Context, mux *runtime.ServeMux, cl
 var (
 	pattern_Inspect_Key_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v3", "inspect", "key"}, ""))
 	pattern_Inspect_History_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v3", "inspect", "history"}, ""))
+	pattern_Inspect_Times_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v3", "inspect", "times"}, ""))
 	pattern_Inspect_Usage_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v3", "inspect", "usage"}, ""))
 	pattern_Inspect_Writers_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v3", "inspect", "writers"}, ""))
 	pattern_Inspect_File_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v3", "inspect", "file"}, ""))
@@ -724,6 +789,7 @@ var (
 var (
 	forward_Inspect_Key_0      = runtime.ForwardResponseMessage
 	forward_Inspect_History_0  = runtime.ForwardResponseMessage
+	forward_Inspect_Times_0    = runtime.ForwardResponseMessage
 	forward_Inspect_Usage_0    = runtime.ForwardResponseStream
 	forward_Inspect_Writers_0  = runtime.ForwardResponseMessage
 	forward_Inspect_File_0     = runtime.ForwardResponseMessage

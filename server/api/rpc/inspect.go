@@ -14,6 +14,7 @@ import (
 type Inspect interface {
 	Key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyResponse, error)
 	History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error)
+	Times(ctx context.Context, r *inspectpb.TimesRequest) (*inspectpb.TimesResponse, error)
 	// Usage calls send with intermediate results, and at the end with the complete result. If send fails, Usage returns that error.
 	Usage(ctx context.Context, r *inspectpb.UsageRequest, send func(*inspectpb.UsageResponse) error) error
 	Writers(ctx context.Context, r *inspectpb.WritersRequest) (*inspectpb.WritersResponse, error)
@@ -25,8 +26,8 @@ type Inspect interface {
 	Leases(ctx context.Context, r *inspectpb.LeasesRequest) (*inspectpb.LeasesResponse, error)
 }
 
-// inspectService serves the internal state of this member. The methods below return the keys of a range, and require the permission to
-// read that range. All others are promoted from Inspect, and the interceptors require the role root for them.
+// inspectService serves the internal state of this member. The methods below check the permissions themselves.
+// All others are promoted from Inspect, and the interceptors require the role root for them.
 type inspectService struct {
 	Inspect
 	inspectDefaults
@@ -66,6 +67,14 @@ func (s *inspectService) History(ctx context.Context, r *inspectpb.HistoryReques
 		r.Key, r.RangeEnd = allKeys, allKeys
 	}
 	return readable(ctx, s, r.Key, r.RangeEnd, r, s.Inspect.History)
+}
+
+// Times needs no permission for keys, because it returns none. Each response shows the revision to all users.
+func (s *inspectService) Times(ctx context.Context, r *inspectpb.TimesRequest) (*inspectpb.TimesResponse, error) {
+	if err := s.requireUser(ctx); err != nil {
+		return nil, err
+	}
+	return s.Inspect.Times(ctx, r)
 }
 
 func (s *inspectService) Usage(r *inspectpb.UsageRequest, stream grpc.ServerStreamingServer[inspectpb.UsageResponse]) error {

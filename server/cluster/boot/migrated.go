@@ -82,7 +82,7 @@ func unreplicated(file *backend.File) (ops []backend.Op, hasOthers bool, err err
 	err = file.Scan(schema.Upkeep, nil, nil, func(k, _ []byte) error {
 		key := string(k)
 		isToken := key == schema.UpkeepTokenUses || strings.HasPrefix(key, schema.UpkeepTokens)
-		if isToken || key == schema.UpkeepIndexCheckpoints {
+		if isToken || strings.HasPrefix(key, schema.UpkeepTimes) || key == schema.UpkeepIndexCheckpoints {
 			ops = append(ops, backend.Op{Bucket: schema.Upkeep, Key: []byte(key), Delete: true})
 		} else {
 			hasOthers = true
@@ -92,8 +92,8 @@ func unreplicated(file *backend.File) (ops []backend.Op, hasOthers bool, err err
 	return ops, hasOthers, err
 }
 
-// SetVersion sets the version of the database to a version of etcd. It removes the checksums, caches and tokens, which
-// etcd would not keep up to date.
+// SetVersion sets the version of the database to a version of etcd. It removes the checksums, caches, tokens and times,
+// which etcd would not keep up to date.
 func (d Dir) SetVersion(version string) error {
 	for _, own := range []string{d.IndexCheckpoint(), filepath.Join(d.Snap, wal.IDFile)} {
 		if err := os.Remove(own); err != nil && !errors.Is(err, fs.ErrNotExist) {

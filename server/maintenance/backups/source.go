@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/times"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
@@ -18,6 +19,7 @@ import (
 type Source struct {
 	Backend *backend.Backend
 	Store   *mvcc.Store
+	Record  *times.Record
 	// Known returns the samples of the revisions after the given one. It may be nil.
 	Known  func(after int64) []backup.Sample
 	Logger *zap.Logger
@@ -94,6 +96,9 @@ func (s *Source) HashKV(ctx context.Context, rev int64) (snapshot.KVHash, error)
 
 // CompactRevision implements backup.Source.
 func (s *Source) CompactRevision() int64 { return s.Store.CompactRevision() }
+
+// Times implements backup.Source.
+func (s *Source) Times(after int64) times.Table { return s.Record.Table(after) }
 
 // Samples implements backup.Source.
 func (s *Source) Samples(after int64) []backup.Sample {

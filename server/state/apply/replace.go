@@ -119,7 +119,7 @@ func (m *Machine) loadDraft(view *backend.View) (_ *Machine, err error) {
 	d.Schedule, d.Limits = schedule.New(), limits.New(func() bool { return true })
 	d.Auth, err = m.Auth.Draft(view)
 	err = errors.Join(err, d.Members.Load(view.ScanBucket), d.Alarms.Reload(view), d.Timeline.Load(view),
-		d.Schedule.Load(view))
+		d.Schedule.Load(view), d.Times.Load(view.ScanBucket, m.Store.AppliedRevision()))
 	if err != nil {
 		return nil, err
 	}
@@ -137,6 +137,7 @@ func (m *Machine) adopt(draft *Machine) {
 	m.Alarms.Adopt(draft.Alarms)
 	m.Auth.Adopt(draft.Auth)
 	m.Timeline.adopt(draft.Timeline)
+	m.Times.Adopt(&draft.Times)
 	m.Schedule.Adopt(draft.Schedule)
 	m.Limits.Reset(m.Schedule.Now().Limits)
 	m.Lessor.Adopt(draft.Lessor)

@@ -18,7 +18,7 @@ func (m *Machine) restoreInPlace(e raftnode.Entry, r *pb.OnlineRestoreRequest) r
 	current, compacted := m.Store.AppliedRevision(), m.Store.AppliedCompactRevision()
 	isForced := r.IfCompactedAt == 0
 	if !isForced && r.IfCompactedAt != compacted {
-		m.Backend.Begin().Commit(e.Index, e.Term)
+		m.commit(m.Backend.Begin(), e, current)
 		return raftnode.Result{Value: RestoreResult{Revision: compacted}}
 	}
 	if !m.again {
@@ -34,7 +34,7 @@ func (m *Machine) restoreInPlace(e raftnode.Entry, r *pb.OnlineRestoreRequest) r
 	if isForced {
 		batch.Put(schema.Upkeep, []byte(schema.UpkeepRestoreBarrier), schema.Uint64(e.Index))
 	}
-	batch.Commit(e.Index, e.Term)
+	m.commit(batch, e, current)
 	m.Revisions.reset()
 	m.Logger.Warn("raised the revision after a recovery, and compacted the history",
 		zap.Int64("revision-before", current), zap.Int64("revision", rev), zap.Uint64("index", e.Index))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/times"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
@@ -16,6 +17,7 @@ import (
 type Files struct {
 	db    *backend.File
 	store *mvcc.File
+	times times.Table
 	// Identify sets these fields. They describe the member to which the database belongs.
 	clusterID, memberID uint64
 	name                string
@@ -31,7 +33,11 @@ func OpenFiles(ctx context.Context, path string) (*Files, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), db.Close())
 	}
-	return &Files{db: db, store: store}, nil
+	table, err := times.Read(db.Scan, store.Revision())
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), db.Close())
+	}
+	return &Files{db: db, store: store, times: table}, nil
 }
 
 // Close closes the database.
@@ -55,19 +61,19 @@ func (f *Files) self() *inspectpb.Member {
 
 // Key returns the history of a key, without compacted changes.
 func (f *Files) Key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyResponse, error) {
-	return keys{f.store, f.self}.key(ctx, r)
+	return f.keys().key(ctx, r)
 }
 
 // History returns the changes of the keys in a range.
 func (f *Files) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
-	return keys{f.store, f.self}.historyOf(ctx, r)
+	return f.keys().historyOf(ctx, r)
 }
 
 // Usage sums up the space that keys take, by prefix. About once a second, it calls report with the partial sums.
 func (f *Files) Usage(
 	ctx context.Context, r *inspectpb.UsageRequest, report func(*inspectpb.UsageResponse) error,
 ) (*inspectpb.UsageResponse, error) {
-	return keys{f.store, f.self}.usage(ctx, r, f.db.Size(), report)
+	return f.keys().usage(ctx, r, f.db.Size(), report)
 }
 
 // File returns how the pages of the database file are used.

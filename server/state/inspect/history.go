@@ -16,7 +16,7 @@ func (m Member) History(ctx context.Context, r *inspectpb.HistoryRequest) (*insp
 		return nil, status.Errorf(codes.InvalidArgument, "compact_revision is %d, but must not be negative",
 			r.CompactRevision)
 	}
-	resp, err := keys{m.Store, m.self}.historyOf(ctx, r)
+	resp, err := m.keys().historyOf(ctx, r)
 	if err != nil || r.CompactRevision == 0 {
 		return resp, err
 	}

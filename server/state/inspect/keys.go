@@ -10,6 +10,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/mvcc/times"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -27,8 +28,12 @@ type history interface {
 // keys implements the calls that return keys and their history.
 type keys struct {
 	history
-	self func() *inspectpb.Member
+	self  func() *inspectpb.Member
+	times times.Table
 }
+
+func (m Member) keys() keys { return keys{m.Store, m.self, m.Parts.Times.Table(0)} }
+func (f *Files) keys() keys { return keys{f.store, f.self, f.times} }
 
 func (k keys) revisions() *inspectpb.Revisions {
 	return &inspectpb.Revisions{Current: k.Revision(), Compacted: k.CompactRevision()}
@@ -64,11 +69,12 @@ const (
 type values struct {
 	history
 	revisions  *inspectpb.Revisions
+	times      times.Table
 	each, left int
 }
 
 func (k keys) values(wish int64, revisions *inspectpb.Revisions) (*values, error) {
-	v := &values{history: k.history, revisions: revisions, left: answerBytes}
+	v := &values{history: k.history, revisions: revisions, times: k.times, left: answerBytes}
 	var err error
 	if wish >= 0 {
 		v.each, err = limit("value_limit", wish, usualValueBytes, mostValueBytes)
@@ -87,6 +93,7 @@ func (v *values) changes(all []index.Change) (changes []*inspectpb.Change, err e
 			c.RemovedBy = 0
 		}
 		change := &inspectpb.Change{Revision: c.Rev.Main, Sub: c.Rev.Sub, Deletion: c.Deletion, RemovedBy: c.RemovedBy}
+		change.WrittenFrom, change.WrittenTo = v.times.Of(c.Rev.Main)
 		found, err := v.ReadChange(c.Rev, c.Deletion, func(kv *mvccpb.KeyValue) {
 			change.CreateRevision, change.Version, change.Lease = kv.CreateRevision, kv.Version, kv.Lease
 			change.ValueBytes = int64(len(kv.Value))

@@ -20,7 +20,7 @@ func (m Member) Usage(ctx context.Context, r *inspectpb.UsageRequest, send func(
 		return err
 	}
 	whole, err := m.surveys.ask(ctx, string(request), send, func(report func(*inspectpb.UsageResponse) error) (*inspectpb.UsageResponse, error) {
-		return keys{m.Store, m.self}.usage(ctx, r, m.Backend.Sizes().Live(), report)
+		return m.keys().usage(ctx, r, m.Backend.Sizes().Live(), report)
 	})
 	if err != nil {
 		return err

@@ -111,6 +111,11 @@ func numberedText(key []byte) string {
 			return "the revision that was current at " + time.Unix(0, int64(nanos)).UTC().Format(time.DateTime+" MST")
 		}
 	}
+	if rest, ok := strings.CutPrefix(string(key), schema.UpkeepTimes); ok {
+		if first, ok := schema.ParseUint64([]byte(rest)); ok {
+			return fmt.Sprintf("the times of the revisions from %d on", first)
+		}
+	}
 	if rest, ok := strings.CutPrefix(string(key), schema.UpkeepMaintenanceEvents); ok {
 		if n, ok := schema.ParseUint64([]byte(rest)); ok {
 			return fmt.Sprintf("maintenance event %d", n)

@@ -142,6 +142,9 @@ func (r *State) Load(c Config) (err error) {
 		o.showMembers()
 	}
 	r.Machine = apply.New(a)
+	if err := r.Machine.Times.Load(view.ScanBucket, r.Store.Revision()); err != nil {
+		return err
+	}
 	showAlarms(c.Metrics, r.Alarms)
 	o.showVersion()
 	o.showMembers()

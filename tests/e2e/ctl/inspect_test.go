@@ -27,6 +27,8 @@ var (
 	databasePath = regexp.MustCompile(`\S*/member/snap/db`)
 	// writersOf matches the list of clients that `inspect usage` shows for a running member.
 	writersOf = regexp.MustCompile(`(?s)\n\nCLIENT .*`)
+	// timeCell matches the time of a revision, which the files of etcd do not have.
+	timeCell  = regexp.MustCompile(`(?m)  (20\d\d-\S+Z|unknown)$`)
 	ownMember = regexp.MustCompile(`"cluster_id":"?[1-9]\d*"?,"member_id":"?[1-9]\d*"?,"name":"m0"`)
 )
 
@@ -90,6 +92,7 @@ func inspectedMember(t *testing.T, program string, live func(endpoint, dataDir s
 func inspect(s *session, line string, flags ...string) string {
 	s.t.Helper()
 	out := printed(s, strings.Join(append([]string{"inspect", line}, flags...), " "))
+	out = timeCell.ReplaceAllString(out, "  <time>")
 	return strings.TrimSpace(writersOf.ReplaceAllString(databasePath.ReplaceAllString(out, "<database>"), ""))
 }
 

@@ -27,6 +27,8 @@ func TestPromptOnAClusterInTheBackground(t *testing.T) {
 			d.run("cd src; printf '%s\\n' '"+strings.Join(lines, "' '")+"' | upkeep local",
 				"runs in the background", "OK", "2 puts were acknowledged", "rev=4 url=http", "leader")
 			d.run("echo get k | upkeep local", "k\nv") // the end of the input also leaves the prompt
+			d.run(`printf 'snapshot monday\ndel k\nundo --from monday --prefix k\ndiff monday\n' | upkeep local`,
+				"Restored 1 key")
 			d.exits(1, "echo kill 7 | upkeep local", "there is no member 7")
 			d.exits(1, "upkeep local --members 2", "already running, and is unchanged")
 			d.run("test ! -e src/upkeep-local; upkeep local stop", "the cluster has stopped")

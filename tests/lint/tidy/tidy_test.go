@@ -79,7 +79,7 @@ func checkSchema(t *testing.T, file *ast.File, rel string) {
 		schema.AuthEnabled, schema.AuthRevision, schema.ClusterVersion, schema.MetaConfState, schema.MetaConsistentIndex,
 		schema.MetaFinishedCompaction, schema.MetaScheduledCompaction, schema.MetaStorageVersion,
 		schema.UpkeepMaintenanceEvents, schema.UpkeepMaintenanceState, schema.UpkeepPlainLog, schema.UpkeepRestoreBarrier,
-		schema.UpkeepTimeline,
+		schema.UpkeepTimeline, schema.UpkeepTimes, schema.UpkeepTimesHead,
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		if literal, ok := n.(*ast.BasicLit); ok && literal.Kind == token.STRING && slices.Contains(keys, strings.Trim(literal.Value, `"`)) {

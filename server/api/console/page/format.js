@@ -36,6 +36,12 @@ export const list = (names) => names.length > 1 ? `${names.slice(0, -1).join(", 
 
 export const clock = (nanoseconds) => new Date(Number(nanoseconds) / 1e6).toLocaleTimeString([], { hour12: false });
 
+// seconds returns a range of seconds since the Unix epoch, as upkeepctl prints and accepts it.
+export function seconds(from, to) {
+  const text = (second) => new Date(second * 1000).toISOString().replace(".000", "");
+  return from === to ? text(from) : `${text(from)}..${text(to)}`;
+}
+
 // distinct returns a function that shortens a name to a number of letters. It omits the beginning that the name has in common with another one,
 // so that both remain different.
 export function distinct(names, letters) {

@@ -6,7 +6,7 @@ import { useApp } from "../app.js";
 import { usePoll } from "../poll.js";
 import { decode, encode, encodeText, show } from "../bytes.js";
 import { Excerpt } from "../excerpt.js";
-import { count, plural, size } from "../format.js";
+import { count, plural, seconds, size } from "../format.js";
 import { ends, keyNames } from "../names.js";
 import { keyLine, putLine, readLine, restoreLine } from "../shell.js";
 import { Line } from "../parts.js";
@@ -124,6 +124,7 @@ function Selected({ change: c, select, floor }) {
     ${name !== key && html`<pre class="content key" tabindex="0" aria-label="Key">${key}</pre>`}
     <dl class="facts">
       <div><dt>revision</dt><dd>${count(c.revision)}</dd></div>
+      ${c.writtenFrom > 0 && html`<div><dt>written</dt><dd>${seconds(c.writtenFrom, c.writtenTo)}</dd></div>`}
       ${c.deletion ? html`<div><dt>tombstone</dt><dd>ends the generation</dd></div>` : html`
         <div><dt>version</dt><dd>${count(c.version)}</dd></div>
         <div><dt>created at</dt><dd>${count(c.created)}</dd></div>

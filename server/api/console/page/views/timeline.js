@@ -16,7 +16,7 @@ export function parse({ keys = [] }) {
         id: `${id}@${c.revision}.${c.sub || 0}`, key, revision: Number(c.revision), deletion: Boolean(c.deletion),
         created: Number(c.create_revision || 0), version: Number(c.version || 0), lease: c.lease || "",
         value: valueOf(c), bytes: Number(c.value_bytes || 0), removedBy: Number(c.removed_by || 0),
-        isEarlier: c === earlier,
+        writtenFrom: Number(c.written_from || 0), writtenTo: Number(c.written_to || 0), isEarlier: c === earlier,
       })),
     };
   });
