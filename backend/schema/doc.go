@@ -36,8 +36,8 @@
 //	               - restore/barrier                uint64: index of the log entry of the last online restore or forcing
 //	               - restore/provisional            JSON: snapshot.Provisional
 //	               - timeline/ + uint64             uint64: the current revision at that time; the number is in Unix nanoseconds
-//	               - times/ + uint64                when the revisions from this one on were written; see mvcc/times/format.go
-//	               - times/head                     the same for the newest revisions, and the time of the last log entry
+//	               - times/ + uint64                the times of revisions from this one on; see mvcc/times/format.go
+//	               - times/head                     the same for the newest revisions, and the last log entry
 //
 // A uint64 is encoded as 8 bytes, big endian, so that the order of the bytes is the order of the numbers. A plain log contains
 // only entries that etcd understands.

@@ -37,7 +37,8 @@ func (r *run) checkTimeLocked(m *cluster.Member, e raftnode.Event) {
 	table := s.Replica().Machine.Times.Table(before)
 	for _, rev := range []int64{before + 1, e.Revision} {
 		from, to := table.Of(rev)
-		if !slices.ContainsFunc(log.appended[e.Index], func(a appended) bool { return from <= a.second && a.second <= to }) {
+		fits := func(a appended) bool { return from <= a.second && a.second <= to }
+		if !slices.ContainsFunc(log.appended[e.Index], fits) {
 			r.t.Errorf("%s dates revision %d to the seconds %d to %d, but entry %d was appended at %v",
 				m.Name, rev, from, to, e.Index, log.appended[e.Index])
 		} else if from == to {
