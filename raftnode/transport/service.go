@@ -233,6 +233,13 @@ func (s *service) forwarder() (Forwarder, error) {
 	return nil, errNotReady
 }
 
+func (s *service) images() (ImageReceiver, error) {
+	if target := s.transport.target.Load(); target != nil && target.images != nil {
+		return target.images, nil
+	}
+	return nil, errNotReady
+}
+
 func (s *service) RequestImage(ctx context.Context, r *peerpb.ImageRequest) (*peerpb.ImageResponse, error) {
 	f, err := s.forwarder()
 	if err != nil {
@@ -245,7 +252,7 @@ func (s *service) RequestImage(ctx context.Context, r *peerpb.ImageRequest) (*pe
 }
 
 func (s *service) DropImage(_ context.Context, r *peerpb.ImageRequest) (*peerpb.DropImageResponse, error) {
-	f, err := s.forwarder()
+	images, err := s.images()
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +260,7 @@ func (s *service) DropImage(_ context.Context, r *peerpb.ImageRequest) (*peerpb.
 		return nil, err
 	}
 	s.transport.receiver.drop(r.Image)
-	return &peerpb.DropImageResponse{}, f.DropImage(r.Image)
+	return &peerpb.DropImageResponse{}, images.DropImage(r.Image)
 }
 
 // forward passes a request to a method of the forwarder.
@@ -290,6 +297,11 @@ func (s *service) Readmit(ctx context.Context, r *peerpb.ReadmitRequest) (*peerp
 }
 
 func (s *service) Figures(ctx context.Context, r *schedulepb.FiguresRequest) (*schedulepb.Figures, error) {
+	if target := s.transport.target.Load(); target != nil && target.figures != nil {
+		if figures := target.figures.Load(); figures != nil {
+			return figures, nil
+		}
+	}
 	return forward(ctx, s, Forwarder.Figures, r)
 }
 

@@ -390,7 +390,7 @@ func (s *service) Snapshot(stream grpc.ClientStreamingServer[peerpb.SnapshotChun
 	if err != nil {
 		s.transport.log.Warn("failed to receive database snapshot", append(fields, zap.Error(err))...)
 		isFinal := status.Code(err) == codes.ResourceExhausted // see localError
-		if f, absent := s.forwarder(); absent == nil && header.Image != "" && isFinal {
+		if f, absent := s.images(); absent == nil && header.Image != "" && isFinal {
 			f.ImageFailed(header.Image, err)
 		}
 		return err
@@ -420,7 +420,7 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 	arrives := func(received uint64) error { return nil }
 	if header.Image != "" {
 		arrives = func(received uint64) error {
-			f, err := s.forwarder()
+			f, err := s.images()
 			if err != nil {
 				return err
 			}
@@ -483,7 +483,7 @@ func (s *service) install(handler raftnode.Handler, m *raftpb.Message, image, fi
 	var err error
 	if image == "" {
 		err = handler.InstallSnapshot(m, file)
-	} else if f, unready := s.forwarder(); unready != nil {
+	} else if f, unready := s.images(); unready != nil {
 		err = unready
 	} else {
 		md := m.GetSnapshot().GetMetadata()
