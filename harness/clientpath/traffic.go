@@ -10,7 +10,7 @@ import (
 	"github.com/upkeep-kv/upkeep/harness/faults"
 	"github.com/upkeep-kv/upkeep/harness/history"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // recordCall records the answer to a request.
@@ -25,7 +25,7 @@ func (o Observer) recordCall(
 		err = ctx.Err() // the client no longer waits for the answer
 	}
 	if err != nil {
-		fact.Error = grpcstatus.Convert(rpc.Status(err)).Message()
+		fact.Error = grpcstatus.Convert(apierror.Status(err)).Message()
 	}
 	o.path.Test.Traffic.Add(fact)
 	return fact

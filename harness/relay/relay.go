@@ -28,10 +28,12 @@ import (
 
 	"github.com/upkeep-kv/upkeep/harness/fleet"
 	"github.com/upkeep-kv/upkeep/server/api/gateway"
+	"github.com/upkeep-kv/upkeep/server/api/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/api/httpapi"
 	"github.com/upkeep-kv/upkeep/server/api/rpc"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/config/tlsconfig"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/tracing"
 )
 
@@ -96,7 +98,7 @@ func Open(l net.Listener, c Config) (*Relay, error) {
 	loopback := bufconn.Listen(windowBytes)
 	r.gateway = gateway.New(gateway.Config{
 		Dial: loopback.DialContext, ClientKey: rpc.GatewayClient,
-		MaxMessageBytes: rpc.MaxMessageBytes(int(c.Flags.MaxRequestBytes)), MaxTxnOps: int(c.Flags.MaxTxnOps),
+		MaxMessageBytes: grpcserver.MessageBytesFor(c.Flags.MaxRequestBytes), MaxTxnOps: int(c.Flags.MaxTxnOps),
 		IgnoresCommonName: func() bool { return c.MemberTLS.ClientCertAuth && r.process.authenticates() },
 	})
 	silent, proxy := log.New(io.Discard, "", 0), httputil.NewSingleHostReverseProxy(target)
@@ -173,7 +175,7 @@ func (r *Relay) serve(_ any, client grpc.ServerStream) error {
 	m := methodNamed(name)
 	if !m.unary {
 		forward := func(_ any, client grpc.ServerStream) error { return r.forwardStream(m, client) }
-		return rpc.Status(r.stream(nil, client, &grpc.StreamServerInfo{FullMethod: name}, forward))
+		return apierror.Status(r.stream(nil, client, &grpc.StreamServerInfo{FullMethod: name}, forward))
 	}
 	request := m.request.New().Interface()
 	if err := client.RecvMsg(request); err != nil {
@@ -192,7 +194,7 @@ func (r *Relay) serve(_ any, client grpc.ServerStream) error {
 		return response, nil
 	})
 	if err != nil {
-		return rpc.Status(err)
+		return apierror.Status(err)
 	}
 	return client.SendMsg(response)
 }

@@ -92,7 +92,7 @@ func accessMutations() []mutation {
 		pkg:     "server/api/rpc",
 		old:     "\t\terr = who.fresh()\n",
 		mutated: "",
-		tests:   []suite{{"server/api/rpc", "TestReadsAreChecked"}},
+		tests:   []suite{{"server/api/rpc", "TestUsersChangeDuringRead"}},
 	}, {
 		what:    "auth: a password is not checked again after a concurrent change",
 		pkg:     "server/api/rpc",
@@ -102,8 +102,8 @@ func accessMutations() []mutation {
 	}, {
 		what:    "auth: the gateway's certificate is used as its client's certificate",
 		pkg:     "server/api/rpc",
-		old:     "c.certificates && !throughGateway(ctx)",
-		mutated: "c.certificates",
+		old:     "ClientCertAuth && !throughGateway(ctx)",
+		mutated: "ClientCertAuth",
 		tests:   []suite{{"server/api/rpc", "TestCertificateUsers"}},
 	}, {
 		what:    "access: an empty list item in the users file grants all keys",
@@ -114,8 +114,8 @@ func accessMutations() []mutation {
 	}, {
 		what:    "access: a lowered permission stays next to the new one",
 		pkg:     "server/api/rpc",
-		old:     "|| !ok ||",
-		mutated: "|| ok ||",
+		old:     "|| s.Like.KeepsOldPermission() ||",
+		mutated: "|| true ||",
 		tests:   []suite{{"tests/cluster", "TestLoweredPermission"}},
 	}, {
 		what:    "access: a watcher gets events between a revocation and its cancellation",

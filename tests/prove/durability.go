@@ -74,8 +74,8 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "stale read: raft is not asked",
 		pkg:     "server/api/services",
-		old:     "{ return r.Self.Node.LinearizableRead(ctx) }",
-		mutated: "{ return nil }",
+		old:     "return r.Self.Node.LinearizableRead(ctx)",
+		mutated: "return nil",
 		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/simulation", "TestSimulation"}},
 	}, {
 		what:    "stale read: the member answers before it has applied enough entries",

@@ -34,7 +34,7 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 			continue
 		case <-waited:
 		}
-		self, _ := e.Health.Self.Cluster.Member(e.Health.Self.ID)
+		self, _ := e.Self.Cluster.Member(e.Self.ID)
 		hasServed := len(self.ClientURLs) > 0
 		if hasServed && !e.lacksUsers() {
 			e.Self.Logger.Warn("found no leader since the start; " +
@@ -47,7 +47,7 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 
 // lacksUsers reports whether anybody could read the status, although the member is meant to have users.
 func (e *Servers) lacksUsers() bool {
-	return e.Self.Config.UsersFile != "" && !e.Health.Self.Auth.Enabled()
+	return e.Self.Config.UsersFile != "" && !e.Self.Auth.Enabled()
 }
 
 // ServeBesideRival serves the status, the metrics and the health checks of a member that does not become ready while

@@ -92,3 +92,7 @@ func (c *conn) countSettings() error {
 	}
 	return nil
 }
+
+// MessageBytesFor returns the maximum size of a message, given that of the request in it. As in etcd, a message may be
+// 512 KiB larger.
+func MessageBytesFor(requestBytes uint) int { return int(requestBytes) + 512<<10 }

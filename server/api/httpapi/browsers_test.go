@@ -138,7 +138,8 @@ func TestHosts(t *testing.T) {
 		{some, "", false, 421},
 		{some, "evil.example", true, 200},
 	} {
-		handler := ClientHandler(Config{State: &fakeState{}, Hosts: c.hosts, Gateway: pathEcho})
+		config := Config{State: &fakeState{}, Counters: newCounters(), Hosts: c.hosts, Gateway: pathEcho}
+		handler := ClientHandler(config)
 		for _, path := range []string{"/version", "/v3/kv/range", "/v3beta/kv/range"} {
 			request := httptest.NewRequest(http.MethodGet, path, nil)
 			request.Host = c.host
@@ -158,7 +159,8 @@ func TestHosts(t *testing.T) {
 	// The ports for metrics and peers accept all host names.
 	request := httptest.NewRequest(http.MethodGet, "http://evil.example/health", nil)
 	recorder := httptest.NewRecorder()
-	if MetricsHandler(Config{State: &fakeState{}, Hosts: some}).ServeHTTP(recorder, request); recorder.Code != 200 {
+	MetricsHandler(Config{State: &fakeState{}, Counters: newCounters(), Hosts: some}).ServeHTTP(recorder, request)
+	if recorder.Code != 200 {
 		t.Errorf("metrics port: %d", recorder.Code)
 	}
 }

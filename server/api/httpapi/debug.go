@@ -32,15 +32,13 @@ func (c Config) handleDebug(mux *http.ServeMux) {
 func (c Config) vars(w http.ResponseWriter, _ *http.Request) {
 	texts := map[string]string{}
 	expvar.Do(func(kv expvar.KeyValue) { texts[kv.Key] = kv.Value.String() })
-	if c.Vars != nil {
-		for name, value := range c.Vars() {
-			text, err := json.Marshal(value)
-			if err != nil {
-				http.Error(w, err.Error(), http.StatusInternalServerError)
-				return
-			}
-			texts[name] = string(text)
+	for name, value := range c.State.Vars() {
+		text, err := json.Marshal(value)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
 		}
+		texts[name] = string(text)
 	}
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	for i, name := range slices.Sorted(maps.Keys(texts)) {

@@ -4,7 +4,7 @@
 //
 //	grpcListener, httpListener := httpapi.Split(listener)
 //	go grpcServer.Serve(grpcListener)
-//	go http.Serve(httpListener, httpapi.ClientHandler(httpapi.Config{State: member, Metrics: m.Handler()}))
+//	go http.Serve(httpListener, httpapi.ClientHandler(httpapi.Config{State: member, Counters: m}))
 //
 //	$ curl localhost:2379/health
 //	{"health":"true","reason":""}

@@ -18,7 +18,10 @@ func FuzzPlainRequests(f *testing.F) {
 	} {
 		f.Add([]byte(text))
 	}
-	config := Config{State: &fakeState{}, Metrics: http.NotFoundHandler(), Gateway: http.NotFoundHandler(), Origins: []string{"http://a"}, Hosts: []string{"m"}}
+	config := Config{
+		State: &fakeState{}, Counters: newCounters(), Metrics: http.NotFoundHandler(), Gateway: http.NotFoundHandler(),
+		Origins: []string{"http://a"}, Hosts: []string{"m"},
+	}
 	handlers := []http.Handler{ClientHandler(config), MetricsHandler(config), PeerHandler(config)}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, handler := range handlers {

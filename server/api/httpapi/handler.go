@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/server/metrics"
 )
 
 // State is the state of the member. Its methods must be safe for concurrent use.
@@ -20,6 +22,8 @@ type State interface {
 	// Read executes the cheapest possible read. It is either linearizable, which involves the leader, or reads the state of this member.
 	Read(ctx context.Context, linearizable bool) error
 	Versions() Versions
+	// Vars returns additional values for /debug/vars, which are written as JSON.
+	Vars() map[string]any
 }
 
 // Versions is the response to /version. Cluster and Storage are empty while they are unknown.
@@ -30,20 +34,13 @@ type Versions struct {
 	Program string `json:"upkeep"`      // version of this program
 }
 
-// Observer contains functions for metrics. They are called with the results of health checks, and may be nil.
-type Observer struct {
-	HealthChecked func(healthy bool)
-	CheckDone     func(endpoint, check string, ok bool)
-}
-
 // Config contains the settings of the handlers. State is required.
 type Config struct {
 	State   State
-	Metrics http.Handler          // serves /metrics
-	Gateway http.Handler          // serves /v3/; may be nil
-	Console http.Handler          // serves /console/; may be nil
-	Vars    func() map[string]any // returns additional values for /debug/vars, which are written as JSON; may be nil
-	Pprof   bool                  // serve /debug/pprof/
+	Metrics http.Handler // serves /metrics
+	Gateway http.Handler // serves /v3/; may be nil
+	Console http.Handler // serves /console/; may be nil
+	Pprof   bool         // serve /debug/pprof/
 	// Requests enables /debug/requests and /debug/events for clients on this machine. They show the traces that golang.org/x/net/trace has
 	// recorded in this process.
 	Requests bool
@@ -56,21 +53,15 @@ type Config struct {
 	Names []string
 	// Hosts lists the host names that are accepted in requests to the client port without TLS. nil means all names.
 	Hosts    []string
-	Timeout  time.Duration // timeout of reads for health checks; 0 means 5 s
-	Observer Observer
-	Logger   *zap.Logger // may be nil
+	Timeout  time.Duration    // timeout of reads for health checks; 0 means 5 s
+	Counters *metrics.Metrics // counts the results of health checks; required if they are called
+	Logger   *zap.Logger      // may be nil
 }
 
 func (c *Config) fill() {
 	c.Timeout = cmp.Or(c.Timeout, 5*time.Second)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
-	}
-	if c.Observer.HealthChecked == nil {
-		c.Observer.HealthChecked = func(bool) {}
-	}
-	if c.Observer.CheckDone == nil {
-		c.Observer.CheckDone = func(string, string, bool) {}
 	}
 }
 

@@ -5,12 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/upkeep-kv/upkeep/server/metrics"
 )
 
 // fakeState is the state of a member, as set by a script.
@@ -27,6 +32,12 @@ func (f *fakeState) Alarms() []string   { return f.alarms }
 func (f *fakeState) HasLeader() bool    { return !f.noLeader }
 func (f *fakeState) IsLearner() bool    { return f.learner }
 func (f *fakeState) Versions() Versions { return f.versions }
+func (f *fakeState) Vars() map[string]any {
+	return map[string]any{
+		"raft.status": map[string]any{"id": "8e9e05c52164694d", "term": 2}, "file_descriptor_limit": 20000,
+	}
+}
+
 func (f *fakeState) Read(ctx context.Context, linearizable bool) error {
 	if _, limited := ctx.Deadline(); !limited {
 		return errors.New("no deadline")
@@ -38,18 +49,15 @@ func (f *fakeState) Read(ctx context.Context, linearizable bool) error {
 }
 
 // TestEndpoints runs the scripts in testdata. "state" sets the state of the member. All other commands send requests to one of the
-// handlers. The output contains status codes and bodies, and the calls to the observer if requested.
+// handlers. The output contains status codes and bodies, and the counted results if requested.
 func TestEndpoints(t *testing.T) {
 	datadriven.Walk(t, "testdata/endpoints", func(t *testing.T, path string) {
 		state := &fakeState{}
-		var told strings.Builder
+		registry := prometheus.NewRegistry()
 		config := Config{
-			State:   state,
-			Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "the metrics") }),
-			Observer: Observer{
-				HealthChecked: func(ok bool) { fmt.Fprintf(&told, "  healthy=%v\n", ok) },
-				CheckDone:     func(endpoint, check string, ok bool) { fmt.Fprintf(&told, "  %s/%s=%v\n", endpoint, check, ok) },
-			},
+			State:    state,
+			Metrics:  http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "the metrics") }),
+			Counters: metrics.New(registry, false),
 		}
 		handlers := map[string]http.Handler{"client": ClientHandler(config), "metrics": MetricsHandler(config), "peer": PeerHandler(config)}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -59,18 +67,47 @@ func TestEndpoints(t *testing.T) {
 			}
 			var b strings.Builder
 			for line := range strings.Lines(d.Input) {
+				before := healthCounters(t, registry)
 				method, target, _ := strings.Cut(strings.TrimSpace(line), " ")
 				recorder := httptest.NewRecorder()
 				handlers[d.Cmd].ServeHTTP(recorder, httptest.NewRequest(method, "http://member"+target, nil))
 				fmt.Fprintf(&b, "%s %s: %d %s %q\n", method, target, recorder.Code, recorder.Header().Get("Content-Type"), recorder.Body)
 				if d.HasArg("observed") {
-					b.WriteString(told.String())
+					after := healthCounters(t, registry)
+					for _, name := range slices.Sorted(maps.Keys(after)) {
+						b.WriteString(strings.Repeat("  "+name+"\n", after[name]-before[name]))
+					}
 				}
-				told.Reset()
 			}
 			return b.String()
 		})
 	})
+}
+
+func newCounters() *metrics.Metrics { return metrics.New(prometheus.NewRegistry(), false) }
+
+// healthCounters returns how often each health check has had each result.
+func healthCounters(t *testing.T, registry *prometheus.Registry) map[string]int {
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	counts := map[string]int{}
+	for _, family := range families {
+		for _, series := range family.Metric {
+			count := int(series.GetCounter().GetValue())
+			switch labels := series.Label; family.GetName() {
+			case "etcd_server_health_success":
+				counts["healthy=true"] = count
+			case "etcd_server_health_failures":
+				counts["healthy=false"] = count
+			case "etcd_server_healthchecks_total":
+				check, status, endpoint := labels[0].GetValue(), labels[1].GetValue(), labels[2].GetValue()
+				counts[fmt.Sprintf("%s/%s=%v", endpoint, check, status == "success")] = count
+			}
+		}
+	}
+	return counts
 }
 
 func setState(t *testing.T, state *fakeState, d *datadriven.TestData) {
@@ -111,7 +148,7 @@ func TestCrossOrigin(t *testing.T) {
 func TestRefusedClientReadsNoDebugPage(t *testing.T) {
 	const stranger = "203.0.113.66:1"
 	handler := ClientHandler(Config{
-		State: &fakeState{}, Pprof: true, Requests: true,
+		State: &fakeState{}, Pprof: true, Requests: true, Counters: newCounters(),
 		CheckClient: func(_ context.Context, address string) error {
 			if address == stranger {
 				return errors.New("a stranger")
@@ -136,9 +173,7 @@ func TestRefusedClientReadsNoDebugPage(t *testing.T) {
 }
 
 func TestVars(t *testing.T) {
-	handler := ClientHandler(Config{State: &fakeState{}, Vars: func() map[string]any {
-		return map[string]any{"raft.status": map[string]any{"id": "8e9e05c52164694d", "term": 2}, "file_descriptor_limit": 20000}
-	}})
+	handler := ClientHandler(Config{State: &fakeState{}})
 	recorder := httptest.NewRecorder()
 	handler.ServeHTTP(recorder, httptest.NewRequest(http.MethodGet, "/debug/vars", nil))
 	var vars struct {

@@ -60,7 +60,7 @@ func (c Config) health(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reason := c.unhealthy(r)
-	c.Observer.HealthChecked(reason == "")
+	c.Counters.HealthChecked(reason == "")
 	body, _ := json.Marshal(struct { // strings can always be encoded
 		Health string `json:"health"`
 		Reason string `json:"reason"`
@@ -135,7 +135,7 @@ func (c Config) run(w http.ResponseWriter, r *http.Request, endpoint string, che
 	failed := false
 	for _, one := range checks {
 		err := one.run(ctx)
-		c.Observer.CheckDone(endpoint, one.name, err == nil)
+		c.Counters.CheckDone(endpoint, one.name, err == nil)
 		if err != nil {
 			failed = true
 			fmt.Fprintf(&lines, "[-]%s failed: %v\n", one.name, err)

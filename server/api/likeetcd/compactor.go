@@ -51,7 +51,8 @@ func keepPeriod(ctx context.Context, period time.Duration, revision func() int64
 		if oldest := samples[0]; !time.Now().Before(due) && oldest != compacted && compact(oldest) {
 			compacted, due = oldest, time.Now().Add(cycle)
 		}
-		if samples = append(samples, revision()); len(samples) > int(period/step)+1 {
+		samples = append(samples, revision())
+		if len(samples) > int(period/step)+1 {
 			samples = samples[1:]
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/api/httpapi"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -82,7 +81,7 @@ func (d *downloads) await(ctx context.Context) {
 // awaitApply blocks a request that etcd answers only after it has applied the log. Such a request fails if the defragmentation lasts until a
 // request timeout after start.
 func (e *Etcd) awaitApply(ctx context.Context, start time.Time) error {
-	ctx, cancel := context.WithDeadlineCause(ctx, start.Add(e.member.Config.RequestTimeout()), raftnode.ErrTimeout)
+	ctx, cancel := context.WithDeadlineCause(ctx, start.Add(e.self.Config.RequestTimeout()), raftnode.ErrTimeout)
 	defer cancel()
 	return e.block.await(ctx)
 }
@@ -90,7 +89,7 @@ func (e *Etcd) awaitApply(ctx context.Context, start time.Time) error {
 // AwaitRenewal blocks a renewal, or a request for a TTL, that another member has forwarded, if the log has grown during
 // a defragmentation. etcd would first have to apply the new entries. e may be nil.
 func (e *Etcd) AwaitRenewal(ctx context.Context) error {
-	if e == nil || e.member.Node.CommittedIndex() <= e.block.index.Load() {
+	if e == nil || e.self.Node.CommittedIndex() <= e.block.index.Load() {
 		return nil
 	}
 	return e.awaitApply(ctx, time.Now())
@@ -102,7 +101,7 @@ func (e *Etcd) awaitBefore(ctx context.Context, req any) error {
 	case *pb.MemberListRequest, *pb.MoveLeaderRequest, *healthpb.HealthCheckRequest, *healthpb.HealthListRequest:
 		return nil // these do not use the database
 	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest:
-		return nil // proposer delays the response
+		return nil // Propose delays the response
 	case *pb.TxnRequest:
 		if slices.ContainsFunc(slices.Concat(r.Success, r.Failure), func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil }) {
 			return nil
@@ -133,22 +132,9 @@ func (s blockedStream) SendMsg(m any) error {
 	return s.ServerStream.SendMsg(m)
 }
 
-// blockedReads blocks the ranges that do not pass the interceptor: those of other services, and of interceptors that call KV themselves.
-type blockedReads struct {
-	rpc.LimitedKV
-	block *block
-}
-
-func (b blockedReads) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
-	if err := b.block.await(ctx); err != nil {
-		return nil, err
-	}
-	return b.LimitedKV.RangeWithin(ctx, req, maxBytes)
-}
-
 // Health returns a State whose health checks over HTTP wait during a defragmentation, and fail if the leader changes.
 func (e *Etcd) Health(s httpapi.State) httpapi.State {
-	return blockedHealth{s, &e.block, e.member.Node}
+	return blockedHealth{s, &e.block, e.self.Node}
 }
 
 type blockedHealth struct {
@@ -167,12 +153,6 @@ func (h blockedHealth) Read(ctx context.Context, linearizable bool) error {
 	return underOneLeader(h.node, func() error { return h.State.Read(ctx, true) })
 }
 
-// defragmenter passes the calls of Defragment to Defragmentations. They do not wait for other members.
-type defragmenter struct {
-	rpc.Maintenance
-	etcd *Etcd
-}
-
 // defragCall is a call of Defragment.
 type defragCall struct {
 	// length is the length of the block, if the client has chosen it. The call then returns without waiting for the end of the block, so
@@ -186,16 +166,18 @@ type defragResult struct {
 	err      error
 }
 
-func (d defragmenter) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
+// Defragment passes a call to Defragmentations. It does not wait for other members.
+func (e *Etcd) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
 	call := defragCall{result: make(chan defragResult, 1)}
 	if values := metadata.ValueFromIncomingContext(ctx, config.DefragTimeKey); len(values) > 0 {
 		var err error
-		if call.length, err = time.ParseDuration(values[0]); err != nil || call.length <= 0 {
+		call.length, err = time.ParseDuration(values[0])
+		if err != nil || call.length <= 0 {
 			return nil, status.Errorf(codes.InvalidArgument, "%s is %q, but must be a positive duration such as 30s", config.DefragTimeKey, values[0])
 		}
 	}
 	select {
-	case d.etcd.defrags <- call:
+	case e.defrags <- call:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -207,11 +189,14 @@ func (d defragmenter) Defragment(ctx context.Context) (*pb.DefragmentResponse, e
 	}
 }
 
-// AfterDefrag calls f when the block is lifted. This happens at the latest when the member stops.
-func (d defragmenter) AfterDefrag(f func()) {
-	if lifted := d.etcd.block.lifted.Load(); lifted != nil {
-		go func() { <-*lifted; f() }()
-		return
+// AfterDefrag calls f as soon as no defragmentation blocks the member, which it can do after its call has returned. It
+// does not wait for this. The block ends at the latest when the member stops. e may be nil.
+func (e *Etcd) AfterDefrag(f func()) {
+	if e != nil {
+		if lifted := e.block.lifted.Load(); lifted != nil {
+			go func() { <-*lifted; f() }()
+			return
+		}
 	}
 	f()
 }
@@ -226,17 +211,17 @@ func (e *Etcd) Defragmentations(ctx context.Context) {
 // defragment defragments the database, and blocks the member until the copy is complete, the length of the block has
 // passed, and no client reads a snapshot.
 func (e *Etcd) defragment(ctx context.Context, call defragCall) {
-	sizes := e.state.Backend.Sizes()
+	sizes := e.self.Backend.Sizes()
 	start, length := time.Now(), cmp.Or(call.length, leastDefrag+time.Duration(sizes.Live()+sizes.Pending)*defragPerByte)
-	lift := e.block.impose(e.member.Node.AppliedIndex())
-	response, err := e.member.Defragment(pace.Until(ctx, start.Add(length)), &pb.DefragmentRequest{})
+	lift := e.block.impose(e.self.Node.AppliedIndex())
+	response, err := e.executor.PeerService().Defragment(pace.Until(ctx, start.Add(length)), &pb.DefragmentRequest{})
 	if err != nil {
 		lift()
 		call.result <- defragResult{nil, err}
 		return
 	}
 	e.committed()
-	endMetric := e.member.ReportDefrag()
+	endMetric := e.self.Metrics.DefragBlocks()
 	response.DurationNanos = int64(max(length, time.Since(start)))
 	response.LongestPauseNanos = response.DurationNanos
 	if call.length > 0 {

@@ -2,8 +2,8 @@
 // whose tests pass on such a member has met the behavior that it will meet in production. docs/compatibility.md marks
 // the differences that are reproduced.
 //
-// The package works at the edge of the member: it intercepts calls, and wraps the interfaces that package rpc and the
-// raft node call. Apply and the storage do not know about it. Without the flag, none of it is installed.
+// The package works at the edge of the member: it intercepts calls, packages rpc and services call it where etcd
+// differs, and it wraps the state machine of the raft node. Apply and the storage do not know about it.
 //
 // For example, a client calls Defragment on m1, and another client sends a put and a range to m1 in the meantime:
 //

@@ -7,7 +7,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
+	"github.com/upkeep-kv/upkeep/server/api/grpcserver"
 )
 
 const (
@@ -43,8 +43,9 @@ func (h history) upTo(created *pb.WatchResponse) (responses []*pb.WatchResponse,
 func (h history) read(last int64) (revisions [][]*mvccpb.Event, err error) {
 	for next := h.start; next <= last && err == nil; {
 		from := next
-		next, err = h.etcd.state.Store.Events(from, batchRevisions, func(rev int64, events []*mvccpb.Event) error {
-			if events = slices.DeleteFunc(slices.Clone(events), h.ignores); len(events) > 0 && rev <= last {
+		next, err = h.etcd.self.Store.Events(from, batchRevisions, func(rev int64, events []*mvccpb.Event) error {
+			events = slices.DeleteFunc(slices.Clone(events), h.ignores)
+			if len(events) > 0 && rev <= last {
 				revisions = append(revisions, events)
 			}
 			return nil
@@ -79,7 +80,7 @@ func (h history) complete(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
 			continue
 		}
 		if h.request.PrevKv && kv.CreateRevision != kv.ModRevision {
-			event = &mvccpb.Event{Type: event.Type, Kv: kv, PrevKv: h.etcd.state.Store.PrevKV(kv.Key, kv.ModRevision-1)}
+			event = &mvccpb.Event{Type: event.Type, Kv: kv, PrevKv: h.etcd.self.Store.PrevKV(kv.Key, kv.ModRevision-1)}
 		}
 		wanted = append(wanted, event)
 	}
@@ -89,7 +90,7 @@ func (h history) complete(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
 // fragments splits the events of a response into messages of limited size, if the watcher allows this.
 func (h history) fragments(events []*mvccpb.Event) (pieces [][]*mvccpb.Event) {
 	const framingBytes = 6 // at most, for the tag and the length of an event
-	limit, size := rpc.MaxMessageBytes(int(h.etcd.member.Config.MaxRequestBytes)), 0
+	limit, size := grpcserver.MessageBytesFor(h.etcd.self.Config.MaxRequestBytes), 0
 	for _, event := range events {
 		eventBytes := event.SizeVT() + framingBytes
 		if len(pieces) == 0 || h.request.Fragment && size+eventBytes >= limit {

@@ -14,7 +14,6 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -77,7 +76,7 @@ func (s *lateSender) send(message any) error {
 	if len(s.waiting)+len(s.overtaken) == 0 {
 		return s.stream.SendMsg(message)
 	}
-	r, err := rpc.DecodeWatchResponse(message)
+	r, err := decode(message)
 	if err != nil {
 		return err
 	}
@@ -92,6 +91,19 @@ func (s *lateSender) send(message any) error {
 		return nil
 	}
 	return s.stream.SendMsg(r)
+}
+
+// encodedEvents is a message with events, in one of the forms that package rpc gives to its codec.
+type encodedEvents interface {
+	// Decode returns the response that the client would have received, and releases the message.
+	Decode() (*pb.WatchResponse, error)
+}
+
+func decode(message any) (*pb.WatchResponse, error) {
+	if events, ok := message.(encodedEvents); ok {
+		return events.Decode()
+	}
+	return message.(*pb.WatchResponse), nil
 }
 
 func (s *lateSender) catchUp() {
@@ -110,7 +122,7 @@ func (s *lateSender) catchUp() {
 
 func (s *lateSender) catchUpLocked(id int64, w *lateWatcher) error {
 	responses, err := w.upTo(w.created)
-	if compacted := s.etcd.state.Store.CompactRevision(); w.start < compacted || errors.Is(err, mvcc.ErrCompacted) {
+	if compacted := s.etcd.self.Store.CompactRevision(); w.start < compacted || errors.Is(err, mvcc.ErrCompacted) {
 		s.overtaken[id] = true
 		header := proto.CloneOf(w.created.Header)
 		header.Revision = 0

@@ -14,7 +14,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // place is the key of a caller in the queue of a lock or an election. It is learned from the transactions that the call proposes: the first
@@ -25,6 +25,10 @@ type place struct {
 	rev     int64 // create revision of key
 	lease   int64
 }
+
+// SkipsTakeover reports whether a failed call of Lock or Campaign deletes its key even if a repeated call has been
+// granted. In return, a repeated call creates no revision. e may be nil.
+func (e *Etcd) SkipsTakeover() bool { return e != nil }
 
 type placeKey struct{}
 
@@ -58,7 +62,7 @@ func (p *place) applied(req *pb.InternalRaftRequest, value any) {
 func (e *Etcd) queue(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
 	p := &place{}
 	response, err := handler(context.WithValue(ctx, placeKey{}, p), req)
-	lost := errors.Is(err, rpc.ErrLockExpired) || errors.Is(err, rpc.ErrNotElected)
+	lost := errors.Is(err, apierror.ErrLockExpired) || errors.Is(err, apierror.ErrNotElected)
 	if lost {
 		if err := e.awaitTurn(ctx, p); err != nil {
 			return nil, err
@@ -81,13 +85,13 @@ func (e *Etcd) queue(ctx context.Context, req any, handler grpc.UnaryHandler) (a
 func (e *Etcd) awaitTurn(ctx context.Context, p *place) error {
 	prefix := p.key[:bytes.LastIndexByte(p.key, '/')+1]
 	end := keyrange.PrefixEnd(prefix)
-	deletions := e.state.Hub.NewStream()
+	deletions := e.self.Hub.NewStream()
 	defer deletions.Close()
 	if _, _, err := deletions.Create(watch.CreateOptions{Key: prefix, End: end, NoPut: true}); err != nil {
 		return err
 	}
 	for {
-		queued, err := e.state.Store.Range(ctx, prefix, end, mvcc.RangeOptions{KeysOnly: true})
+		queued, err := e.self.Store.Range(ctx, prefix, end, mvcc.RangeOptions{KeysOnly: true})
 		if err != nil {
 			return err
 		}

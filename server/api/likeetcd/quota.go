@@ -19,16 +19,16 @@ type quotaCheck struct {
 
 func (q quotaCheck) Apply(entry raftnode.Entry) []raftnode.Result {
 	e := q.etcd
-	before := e.state.Backend.QuotaBytes()
+	before := e.self.Backend.QuotaBytes()
 	results := q.StateMachine.Apply(entry)
-	after := e.state.Backend.QuotaBytes()
-	if overflows(e.settings.Quota(), before, after, entry.Commands, results) {
+	after := e.self.Backend.QuotaBytes()
+	if overflows(e.self.Settings.Quota(), before, after, entry.Commands, results) {
 		e.overflowed.Add(1)
 		select {
 		case <-e.overflows: // this one replaces it
 		default:
 		}
-		e.overflows <- e.state.Alarms.Disarms()
+		e.overflows <- e.self.Alarms.Disarms()
 	}
 	return results
 }
@@ -83,6 +83,6 @@ func executed(req *pb.TxnRequest, response *pb.TxnResponse) []*pb.RequestOp {
 // RaiseAlarms raises NOSPACE for the commands that had no room, until ctx ends. A later disarm settles such a command.
 func (e *Etcd) RaiseAlarms(ctx context.Context) {
 	for disarms := range routine.Each(ctx, e.overflows) {
-		e.member.Raise(ctx, func() bool { return e.state.Alarms.Disarms() == disarms })
+		e.space.Raise(ctx, func() bool { return e.self.Alarms.Disarms() == disarms })
 	}
 }

@@ -23,22 +23,16 @@ func (e *Etcd) InUse(fileBytes, liveBytes int64) int64 {
 	return liveBytes
 }
 
-func (d defragmenter) Status() *pb.StatusResponse {
-	s := d.Maintenance.Status()
-	s.DbSizeInUse = d.etcd.InUse(s.DbSize, s.DbSizeInUse)
-	return s
-}
-
 // capFree shows the space that is free at this moment, and hides any that is freed later.
 func (e *Etcd) capFree() {
-	s := e.state.Backend.Sizes()
+	s := e.self.Backend.Sizes()
 	e.shownFree.Store(new(max(0, s.File-s.Live()-s.Pending)))
 }
 
 // committed stands for a commit of etcd. The first batch of a compaction begins at once and holds the lock of the
 // writes, so a commit after the compaction's entry always follows that batch.
 func (e *Etcd) committed() {
-	if e.state.Store.Compacting() && e.batches.Load() > 0 {
+	if e.self.Store.Compacting() && e.batches.Load() > 0 {
 		e.capFree()
 	} else {
 		e.shownFree.Store(nil)
@@ -79,7 +73,7 @@ type commits struct {
 }
 
 func (c commits) Apply(entry raftnode.Entry) []raftnode.Result {
-	store := c.etcd.state.Store
+	store := c.etcd.self.Store
 	revision, before := store.AppliedRevision(), c.versions()
 	for _, command := range entry.Commands {
 		if at := command.Compaction.GetRevision(); at > max(store.AppliedCompactRevision(), 0) && at <= revision {
@@ -117,7 +111,7 @@ type versions struct {
 }
 
 func (c commits) versions() versions {
-	s := c.etcd.state
+	s := c.etcd.self
 	enabled, auth := s.Auth.Status()
 	return versions{s.Store.AppliedRevision(), auth, enabled, len(s.Alarms.List(pb.AlarmType_NONE))}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
 )
 
 // If a range has a sort target but no sort order, etcd sorts only the first limit + 1 pairs in key order. This file
@@ -62,21 +61,40 @@ func sortLate(r *pb.RangeRequest, response *pb.RangeResponse) {
 	}
 }
 
-// lateSorts sorts ranges and read-only transactions as etcd does.
-type lateSorts struct{ rpc.LimitedKV }
-
-func (s lateSorts) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
-	response, err := s.LimitedKV.RangeWithin(ctx, unsorted(req), maxBytes)
-	sortLate(req, response)
+// Range answers a range as etcd does, with the result of read. It waits during a defragmentation, because the ranges
+// of locks, elections and other interceptors do not pass Unary.
+func (e *Etcd) Range(
+	ctx context.Context, req *pb.RangeRequest, read func(*pb.RangeRequest) (*pb.RangeResponse, error),
+) (*pb.RangeResponse, error) {
+	if err := e.block.await(ctx); err != nil {
+		return nil, err
+	}
+	response, err := read(unsorted(req))
+	finishRange(req, response)
 	return response, err
 }
 
-func (s lateSorts) ReadTxnWithin(ctx context.Context, req *pb.TxnRequest, maxBytes int64) (*pb.TxnResponse, error) {
-	response, err := s.LimitedKV.ReadTxnWithin(ctx, unsortedTxn(req), maxBytes)
-	eachRange(req, response, sortLate)
+// ReadTxn answers a read-only transaction as etcd does, with the result of read.
+func (e *Etcd) ReadTxn(
+	req *pb.TxnRequest, read func(*pb.TxnRequest) (*pb.TxnResponse, error),
+) (*pb.TxnResponse, error) {
+	response, err := read(unsortedTxn(req))
+	eachRange(req, response, finishRange)
 	return response, err
 }
 
-func (s lateSorts) RangeBytes(ctx context.Context, req *pb.RangeRequest) (int64, error) {
-	return s.LimitedKV.RangeBytes(ctx, unsorted(req))
+// finishRange turns the response to unsorted(r) into the one that etcd sends for r.
+func finishRange(r *pb.RangeRequest, response *pb.RangeResponse) {
+	sortLate(r, response)
+	if fromIndex(r) {
+		omitLeases(response.GetKvs())
+	}
+}
+
+// Unsorted returns the request that the store executes for r. e may be nil.
+func (e *Etcd) Unsorted(r *pb.RangeRequest) *pb.RangeRequest {
+	if e == nil {
+		return r
+	}
+	return unsorted(r)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/server/api/rpc"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
 )
 
@@ -43,30 +42,27 @@ func (l earlierLog) hasIssued(letters string, index uint64) bool {
 	return i < uint64(len(l.open)) && bytes.Contains(l.open[i], []byte(letters))
 }
 
-// users treats simple tokens as etcd does. It also hides the method Exceeds of the store, so package rpc does not remove a permission that a
-// grant has failed to replace.
-type users struct {
-	rpc.Auth
-	etcd *Etcd
-}
+// ChecksAccessOnce reports whether the permissions of a watcher, a stream or a wait for a lock are checked only when
+// it begins. e may be nil.
+func (e *Etcd) ChecksAccessOnce() bool { return e != nil }
 
-// KeepsWatchers tells package rpc to check the permissions of a watcher or a stream only at its creation.
-func (users) KeepsWatchers() {}
+// KeepsOldPermission reports whether a role keeps a permission that a grant has failed to replace. e may be nil.
+func (e *Etcd) KeepsOldPermission() bool { return e != nil }
 
 // Identify refuses simple tokens from before the start of this member. If a token contains a log index that this member has not applied, as
 // tokens from before a restore do, Identify waits for this index. It accepts a JWT that has outlived its password.
-func (u users) Identify(ctx context.Context, token string) (auth.Identity, error) {
+func (e *Etcd) Identify(ctx context.Context, token string) (auth.Identity, error) {
 	letters, number, _ := strings.Cut(strings.TrimPrefix(token, "Bearer "), ".")
 	before, err := strconv.ParseUint(number, 10, 64) // the index before that of the entry that has issued the token
 	if err != nil {
-		id, err := u.Auth.Identify(ctx, token)
+		id, err := e.self.Auth.Identify(ctx, token)
 		if errors.Is(err, auth.ErrOldRevision) {
 			return id, nil
 		}
 		return id, err
 	}
-	node := u.etcd.member.Node
-	if u.etcd.earlier.hasIssued(letters, before+1) {
+	node := e.self.Node
+	if e.earlier.hasIssued(letters, before+1) {
 		return auth.Identity{}, auth.ErrInvalidToken
 	}
 	if node.AppliedIndex() < before {
@@ -77,5 +73,5 @@ func (u users) Identify(ctx context.Context, token string) (auth.Identity, error
 			return auth.Identity{}, err
 		}
 	}
-	return u.Auth.Identify(ctx, token)
+	return e.self.Auth.Identify(ctx, token)
 }

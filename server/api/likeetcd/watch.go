@@ -72,7 +72,8 @@ func (s *watchStream) RecvMsg(m any) error {
 		return err
 	}
 	defer s.mu.Unlock()
-	if r := s.changeLocked(request); request.GetCreateRequest() != nil {
+	r := s.changeLocked(request)
+	if request.GetCreateRequest() != nil {
 		s.mu.replies = append(s.mu.replies, r)
 		if r != nil && !s.begun {
 			// The watcher of a first request starts at the revision at which the stream has arrived, which may be earlier than the client
@@ -86,7 +87,7 @@ func (s *watchStream) RecvMsg(m any) error {
 
 // changeLocked changes a request, and returns the reply to it.
 func (s *watchStream) changeLocked(request *pb.WatchRequest) reply {
-	create, cancel, store := request.GetCreateRequest(), request.GetCancelRequest(), s.etcd.state.Store
+	create, cancel, store := request.GetCreateRequest(), request.GetCancelRequest(), s.etcd.self.Store
 	switch {
 	case request.GetProgressRequest() != nil && len(s.mu.compacted) > 0:
 		request.RequestUnion = nil

@@ -1,207 +1,142 @@
-package rpc
+package rpc_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"os"
+	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
+	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/api/grpcserver"
-	"github.com/upkeep-kv/upkeep/server/state/apply"
-	"github.com/upkeep-kv/upkeep/server/state/auth"
+	"github.com/upkeep-kv/upkeep/server/api/rpc"
+	"github.com/upkeep-kv/upkeep/server/budget"
+	"github.com/upkeep-kv/upkeep/server/config/tlsconfig"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/support/certs"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// fakeAuth accepts each user's name as the user's token. Each user may use only the key with the same name, and root may do everything.
-type fakeAuth struct {
-	afterCheck func() // called after each successful check, unless nil; set it only between calls
-	mu         struct {
-		sync.Mutex
-		revision uint64
-		hashed   int
+// addUsers adds root, and the users ann and bob. These two may use only the keys that begin with their names. The
+// password of all is "right".
+func (h *harness) addUsers() {
+	c := pb.NewAuthClient(h.conn)
+	for _, name := range []string{"root", "ann", "bob"} {
+		own := &authpb.Permission{
+			PermType: authpb.Permission_READWRITE, Key: []byte(name), RangeEnd: []byte(name + "~"),
+		}
+		must(c.UserAdd(h.ctx, &pb.AuthUserAddRequest{Name: name, Password: "right"}))(h.t)
+		must(c.RoleAdd(h.ctx, &pb.AuthRoleAddRequest{Name: name}))(h.t)
+		must(c.RoleGrantPermission(h.ctx, &pb.AuthRoleGrantPermissionRequest{Name: name, Perm: own}))(h.t)
+		must(c.UserGrantRole(h.ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))(h.t)
 	}
 }
 
-func newFakeAuth() *fakeAuth {
-	a := &fakeAuth{}
-	a.mu.revision = 5
-	return a
+func (h *harness) enableAuth() error {
+	return errOf(pb.NewAuthClient(h.conn).AuthEnable(h.ctx, &pb.AuthEnableRequest{}))
 }
 
-func (a *fakeAuth) bump() uint64 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.mu.revision++
-	return a.mu.revision
-}
-
-func (a *fakeAuth) revision() uint64 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.mu.revision
-}
-
-func (a *fakeAuth) Enabled() bool { return true }
-
-func (a *fakeAuth) Identify(_ context.Context, token string) (auth.Identity, error) {
-	if token == "garbage" {
-		return auth.Identity{}, auth.ErrInvalidToken
+// startGuarded starts a member with authentication, and with the users of addUsers.
+func startGuarded(t *testing.T, options ...cluster.Option) *harness {
+	h := start(t, options...)
+	h.addUsers()
+	if err := h.enableAuth(); err != nil {
+		t.Fatal(err)
 	}
-	return a.Named(token), nil
+	return h
 }
 
-func (a *fakeAuth) Named(username string) auth.Identity {
-	return auth.Identity{Username: username, Revision: a.revision()}
+func (h *harness) login(user, password string) (*pb.AuthenticateResponse, error) {
+	return pb.NewAuthClient(h.conn).Authenticate(h.ctx, &pb.AuthenticateRequest{Name: user, Password: password})
 }
 
-func (a *fakeAuth) CheckRead(id auth.Identity, key, end []byte) error {
-	switch {
-	case id.Username == "":
-		return auth.ErrUserEmpty
-	case id.Username != "root" && (string(key) != id.Username || len(end) != 0):
-		return auth.ErrPermissionDenied
+// token returns a new token of a user. For the user "garbage", it is invalid.
+func (h *harness) token(user string) string {
+	if user == "garbage" {
+		return user
 	}
-	if a.afterCheck != nil {
-		a.afterCheck()
-	}
-	return nil
-}
-
-func (a *fakeAuth) CheckWrite(id auth.Identity, key, end []byte) error {
-	return a.CheckRead(id, key, end)
-}
-
-func (a *fakeAuth) CheckRoot(id auth.Identity) error { return a.CheckRead(id, []byte("root"), nil) }
-
-func (a *fakeAuth) CheckUser(id auth.Identity) error {
-	if id.Username == "" {
-		return auth.ErrUserEmpty
-	}
-	return nil
-}
-
-func (a *fakeAuth) CheckFresh(id auth.Identity) error {
-	if id.Revision != a.revision() {
-		return auth.ErrOldRevision
-	}
-	return nil
-}
-
-func (a *fakeAuth) CheckPassword(_ context.Context, _, password string) (uint64, error) {
-	if password != "right" {
-		return 0, auth.ErrAuthFailed
-	}
-	return a.revision(), nil
-}
-
-func (a *fakeAuth) Hash(_ context.Context, password string) (string, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.mu.hashed++
-	return "hash of " + password, nil
-}
-
-func (a *fakeAuth) TokenPart() string { return "part" }
-
-func (a *fakeAuth) Sign(token string, _ auth.Identity) (string, error) { return token, nil }
-
-// proposals is a Proposer that records commands instead of applying them.
-type proposals struct {
-	mu     sync.Mutex
-	seen   []*pb.InternalRaftRequest
-	answer func(r *pb.InternalRaftRequest) (any, error)
-}
-
-func (p *proposals) Propose(_ context.Context, r *pb.InternalRaftRequest) (any, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.seen = append(p.seen, r)
-	if p.answer == nil {
-		return nil, errors.New("proposed")
-	}
-	return p.answer(r)
-}
-
-func (p *proposals) last() *pb.InternalRaftRequest {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.seen) == 0 {
-		return nil
-	}
-	return p.seen[len(p.seen)-1]
-}
-
-func startGuarded(t *testing.T, opts Options) (*harness, *fakeAuth, *proposals) {
-	return startGuardedWith(t, newFake(), opts)
-}
-
-func startGuardedWith(t *testing.T, f *fake, opts Options) (*harness, *fakeAuth, *proposals) {
-	t.Helper()
-	users, p := newFakeAuth(), &proposals{}
-	deps := f.deps()
-	deps.Auth, deps.Proposer = users, p
-	return startWith(t, f, deps, opts), users, p
+	return must(h.login(user, "right"))(h.t).Token
 }
 
 func (h *harness) as(user string) context.Context {
-	if user == "" {
-		return h.ctx
-	}
-	return metadata.AppendToOutgoingContext(h.ctx, "token", user)
+	return metadata.AppendToOutgoingContext(h.ctx, "token", h.token(user))
 }
 
-// Each method must refuse a call without a user, or propose a command without a user name, which apply refuses. This
-// test also covers services that are added later.
+// services returns the services that the member lists, by the names under which it serves them.
+func (h *harness) services() map[string]protoreflect.ServiceDescriptor {
+	stream := must(reflectionv1.NewServerReflectionClient(h.conn).ServerReflectionInfo(h.ctx))(h.t)
+	list := &reflectionv1.ServerReflectionRequest_ListServices{}
+	if err := stream.Send(&reflectionv1.ServerReflectionRequest{MessageRequest: list}); err != nil {
+		h.t.Fatal(err)
+	}
+	all := map[string]protoreflect.ServiceDescriptor{}
+	for _, service := range must(stream.Recv())(h.t).GetListServicesResponse().Service {
+		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName("upkeep." + service.Name))
+		if err != nil {
+			found = must(protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service.Name)))(h.t)
+		}
+		all[service.Name] = found.(protoreflect.ServiceDescriptor)
+	}
+	return all
+}
+
+// Each method must refuse a call without a user, at the latest during apply. This test also covers services that are
+// added later.
 func TestEveryMethodChecksTheUser(t *testing.T) {
-	h, _, p := startGuarded(t, Options{})
-	// AuthStatus and Authenticate need no user. LeaseKeepAlive and Watch are streams, which check the user of each request.
-	free := map[string]bool{"AuthStatus": true, "Authenticate": true, "LeaseKeepAlive": true, "Watch": true}
-	services := 0
-	server := NewServer(h.fake.deps(), Options{}, grpcserver.Config{})
-	for service, info := range server.GetServiceInfo() {
-		if strings.HasPrefix(service, "grpc.") {
-			continue // health and reflection reveal no keys
-		}
-		services++
-		for _, method := range info.Methods {
-			if free[method.Name] {
-				continue
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		invalid := *h
+		invalid.ctx = h.as("garbage")
+		// AuthStatus and Authenticate need no user. LeaseKeepAlive and Watch check the user of each request.
+		free := []protoreflect.Name{"AuthStatus", "Authenticate", "LeaseKeepAlive", "Watch"}
+		services := 0
+		for name, service := range h.services() {
+			if strings.HasPrefix(name, "grpc.") {
+				continue // health and reflection reveal no keys
 			}
-			before := len(p.seen)
-			err := sendEmpty(h, "/"+service+"/"+method.Name, method.IsServerStream)
-			if err == nil {
-				t.Errorf("%s/%s served a call without a user", service, method.Name)
-			}
-			if len(p.seen) > before && p.last().Header.GetUsername() != "" {
-				t.Errorf("%s/%s proposed as %q", service, method.Name, p.last().Header.Username)
-			}
-			// Calls with an invalid token must be refused before anything is proposed.
-			before = len(p.seen)
-			h := *h
-			h.ctx = h.as("garbage")
-			if err := sendEmpty(&h, "/"+service+"/"+method.Name, method.IsServerStream); err == nil || len(p.seen) > before {
-				t.Errorf("%s/%s served a call with an invalid token", service, method.Name)
+			services++
+			for i := range service.Methods().Len() {
+				method := service.Methods().Get(i)
+				if slices.Contains(free, method.Name()) {
+					continue
+				}
+				path := fmt.Sprintf("/%s/%s", name, method.Name())
+				if sendEmpty(h, path, method.IsStreamingServer()) == nil {
+					t.Errorf("%s served a call without a user", path)
+				}
+				// Calls with an invalid token must be refused before anything is proposed.
+				before := h.entries()
+				if sendEmpty(&invalid, path, method.IsStreamingServer()) == nil || h.entries() > before {
+					t.Errorf("%s served a call with an invalid token", path)
+				}
 			}
 		}
-	}
-	if services < 10 {
-		t.Fatalf("found only %d services", services)
-	}
+		if services < 10 {
+			t.Fatalf("found only %d services", services)
+		}
+	})
 }
 
-// sendEmpty calls a method with an empty message.
+// sendEmpty calls a method with an empty message, except for Txn.
 func sendEmpty(h *harness, method string, stream bool) error {
+	if strings.HasSuffix(method, ".KV/Txn") { // like etcd, a member executes an empty one for anybody
+		compares := &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k")}}}
+		return h.conn.Invoke(h.ctx, method, compares, &emptypb.Empty{})
+	}
 	if !stream {
 		return h.conn.Invoke(h.ctx, method, &emptypb.Empty{}, &emptypb.Empty{})
 	}
@@ -216,217 +151,267 @@ func sendEmpty(h *harness, method string, stream bool) error {
 }
 
 func TestReadsAreChecked(t *testing.T) {
-	h, users, _ := startGuarded(t, Options{})
-	kv := pb.NewKVClient(h.conn)
-	get := func(user, key string) error {
-		_, err := kv.Range(h.as(user), &pb.RangeRequest{Key: []byte(key), Serializable: true})
-		return err
-	}
-	readTxn := func(user string, r *pb.TxnRequest) error {
-		_, err := kv.Txn(h.as(user), r)
-		return err
-	}
-	ranged := func(key string) []*pb.RequestOp {
-		return []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(key)}}}}
-	}
-	stream := func(user, key string) error {
-		s, err := kv.RangeStream(h.as(user), &pb.RangeRequest{Key: []byte(key), Serializable: true})
-		if err == nil {
-			_, err = s.Recv()
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		kv := pb.NewKVClient(h.conn)
+		get := func(user, key string) error {
+			_, err := kv.Range(h.as(user), &pb.RangeRequest{Key: []byte(key), Serializable: true})
+			return err
 		}
-		return err
-	}
-	for _, test := range []struct {
-		name string
-		err  error
-		want string
-	}{
-		{"stream of own key", stream("ann", "ann"), ""},
-		{"stream of another's key", stream("ann", "bob"), "etcdserver: permission denied"},
-		{"own key", get("ann", "ann"), ""},
-		{"another's key", get("ann", "bob"), "etcdserver: permission denied"},
-		{"invalid token", get("garbage", "bob"), "etcdserver: invalid auth token"},
-		{"root", get("root", "bob"), ""},
-		{"transaction", readTxn("ann", &pb.TxnRequest{Success: ranged("ann")}), ""},
-		{"transaction, other branch", readTxn("ann", &pb.TxnRequest{Failure: ranged("bob")}), "etcdserver: permission denied"},
-		{"transaction, comparison", readTxn("ann", &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("bob")}}}), "etcdserver: permission denied"},
-	} {
-		if got := message(test.err); got != test.want {
-			t.Errorf("%s: %q, want %q", test.name, got, test.want)
+		readTxn := func(user string, r *pb.TxnRequest) error {
+			_, err := kv.Txn(h.as(user), r)
+			return err
 		}
-	}
-	// If permissions change while the response is created, the response must not be sent.
-	users.afterCheck = func() { users.bump() }
-	for what, err := range map[string]error{
-		"range": get("ann", "ann"), "transaction": readTxn("ann", &pb.TxnRequest{Success: ranged("ann")}), "stream": stream("ann", "ann"),
-	} {
-		if got := message(err); got != "etcdserver: revision of auth store is old" {
-			t.Errorf("%s while users change: got %q", what, got)
+		ranged := func(key string) []*pb.RequestOp {
+			return []*pb.RequestOp{rpc.RangeOp(&pb.RangeRequest{Key: []byte(key)})}
 		}
-	}
+		stream := func(user, key string) error {
+			s, err := kv.RangeStream(h.as(user), &pb.RangeRequest{Key: []byte(key), Serializable: true})
+			if err == nil {
+				_, err = s.Recv()
+			}
+			return err
+		}
+		const denied = "etcdserver: permission denied"
+		comparison := &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("bob")}}}
+		for _, test := range []struct {
+			name string
+			err  error
+			want string
+		}{
+			{"stream of own key", stream("ann", "ann"), ""},
+			{"stream of another's key", stream("ann", "bob"), denied},
+			{"own key", get("ann", "ann"), ""},
+			{"another's key", get("ann", "bob"), denied},
+			{"invalid token", get("garbage", "bob"), "etcdserver: invalid auth token"},
+			{"root", get("root", "bob"), ""},
+			{"transaction", readTxn("ann", &pb.TxnRequest{Success: ranged("ann")}), ""},
+			{"transaction, other branch", readTxn("ann", &pb.TxnRequest{Failure: ranged("bob")}), denied},
+			{"transaction, comparison", readTxn("ann", comparison), denied},
+		} {
+			if got := message(test.err); got != test.want {
+				t.Errorf("%s: %q, want %q", test.name, got, test.want)
+			}
+		}
+	})
+}
+
+// If permissions change while a response waits for memory, it must not be sent.
+func TestUsersChangeDuringRead(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		kv, ann, root := pb.NewKVClient(h.conn), h.as("ann"), h.as("root")
+		must(kv.Put(ann, &pb.PutRequest{Key: []byte("ann"), Value: make([]byte, 100_000)}))(t)
+		plain := &pb.RangeRequest{Key: []byte("ann")}
+		sorted := &pb.RangeRequest{Key: []byte("ann"), SortTarget: pb.RangeRequest_VALUE}
+		for name, call := range map[string]func() error{
+			"range":  func() error { return errOf(kv.Range(ann, plain)) },
+			"stream": func() error { return firstOf(kv.RangeStream(ann, sorted)) },
+			"transaction": func() error {
+				return errOf(kv.Txn(ann, &pb.TxnRequest{Success: []*pb.RequestOp{rpc.RangeOp(plain)}}))
+			},
+		} {
+			synctest.Wait()
+			all := h.budget().TryReserve(budget.Client{}, h.budget().Stats().Total)
+			result := make(chan error)
+			go func() { result <- call() }()
+			synctest.Wait()
+			must(pb.NewAuthClient(h.conn).RoleAdd(root, &pb.AuthRoleAddRequest{Name: name}))(t)
+			all.Release()
+			if got := message(<-result); got != "etcdserver: revision of auth store is old" {
+				t.Errorf("%s while users change: got %q", name, got)
+			}
+		}
+	})
 }
 
 // A member that runs etcd exits when it applies a name that its database cannot store.
 func TestLongNamesStayOutOfTheLog(t *testing.T) {
-	h, _, p := startGuarded(t, Options{})
-	c := pb.NewAuthClient(h.conn)
-	name := strings.Repeat("n", schema.MaxKeyBytes+1)
-	_, userErr := c.UserAdd(h.as("root"), &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}})
-	_, roleErr := c.RoleAdd(h.as("root"), &pb.AuthRoleAddRequest{Name: name})
-	for _, err := range []error{userErr, roleErr} {
-		if message(err) != "etcdserver: name of the user or role is longer than 32768 bytes" || p.last() != nil {
-			t.Errorf("got %v, proposed %.100v", err, p.last())
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		c, root := pb.NewAuthClient(h.conn), h.as("root")
+		name := strings.Repeat("n", schema.MaxKeyBytes+1)
+		before := h.entries()
+		noPassword := &authpb.UserAddOptions{NoPassword: true}
+		_, userErr := c.UserAdd(root, &pb.AuthUserAddRequest{Name: name, Options: noPassword})
+		_, roleErr := c.RoleAdd(root, &pb.AuthRoleAddRequest{Name: name})
+		for _, err := range []error{userErr, roleErr} {
+			if message(err) != "etcdserver: name of the user or role is longer than 32768 bytes" ||
+				h.entries() != before {
+				t.Errorf("got %v after %d proposals", err, h.entries()-before)
+			}
 		}
+	})
+}
+
+// writer returns the user as whom a connection may write, or the error for the key of ann if there is none.
+func writer(ctx context.Context, conn *grpc.ClientConn) string {
+	_, ann := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("ann")})
+	_, bob := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("bob")})
+	switch {
+	case ann == nil && bob == nil:
+		return "anybody"
+	case ann == nil:
+		return "ann"
+	case bob == nil:
+		return "bob"
 	}
+	return message(ann)
 }
 
 func TestProposalsAreSigned(t *testing.T) {
-	h, users, p := startGuarded(t, Options{})
-	kv := pb.NewKVClient(h.conn)
-	for header, token := range map[string]string{"token": "ann", "authorization": "bob"} {
-		_, _ = kv.Put(metadata.AppendToOutgoingContext(h.ctx, header, token), &pb.PutRequest{Key: []byte("k")})
-		if got := p.last().Header; got.GetUsername() != token || got.GetAuthRevision() != users.revision() {
-			t.Errorf("token in metadata key %s: proposed with header %v", header, got)
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		ann, bob := h.token("ann"), h.token("bob")
+		for _, test := range []struct {
+			name     string
+			metadata []string
+			want     string
+		}{
+			{"token", []string{"token", ann}, "ann"},
+			{"authorization", []string{"authorization", bob}, "bob"},
+			{"both keys", []string{"token", ann, "authorization", bob}, "ann"},
+		} {
+			if got := writer(metadata.AppendToOutgoingContext(h.ctx, test.metadata...), h.conn); got != test.want {
+				t.Errorf("%s: proposed as %q, want %s", test.name, got, test.want)
+			}
 		}
-	}
-	_, _ = kv.Put(metadata.AppendToOutgoingContext(h.ctx, "token", "ann", "authorization", "bob"), &pb.PutRequest{Key: []byte("k")})
-	if got := p.last().Header.GetUsername(); got != "ann" {
-		t.Errorf("with both metadata keys: proposed as %q, want ann", got)
-	}
+	})
 }
 
 // The log must not contain passwords, and only root may cause a password to be hashed.
 func TestPasswordsStayOutOfTheLog(t *testing.T) {
-	h, users, p := startGuarded(t, Options{})
-	c := pb.NewAuthClient(h.conn)
-	_, err := c.UserAdd(h.as("ann"), &pb.AuthUserAddRequest{Name: "x", Password: "secret"})
-	if message(err) != "etcdserver: permission denied" || users.mu.hashed != 0 || p.last() != nil {
-		t.Fatalf("UserAdd by ann: %v, %d passwords hashed, proposed %v", err, users.mu.hashed, p.last())
-	}
-	_, _ = c.UserAdd(h.as("root"), &pb.AuthUserAddRequest{Name: "x", Password: "secret", HashedPassword: "theirs"})
-	if got := p.last().AuthUserAdd; got.Password != "" || got.HashedPassword != "hash of secret" {
-		t.Errorf("proposed %v", got)
-	}
-	_, _ = c.UserChangePassword(h.as("root"), &pb.AuthUserChangePasswordRequest{Name: "x", Password: "secret"})
-	if got := p.last().AuthUserChangePassword; got.Password != "" || got.HashedPassword != "hash of secret" {
-		t.Errorf("proposed %v", got)
-	}
-	_, _ = c.Authenticate(h.ctx, &pb.AuthenticateRequest{Name: "x", Password: "right"})
-	if got := p.last().Authenticate; got.Password != "" || got.SimpleToken != "part" || p.last().Header != nil {
-		t.Errorf("proposed %v", p.last())
-	}
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		c, ann, root := pb.NewAuthClient(h.conn), h.as("ann"), h.as("root")
+		before := h.entries()
+		_, err := c.UserAdd(ann, &pb.AuthUserAddRequest{Name: "x", Password: strings.Repeat("too long to hash", 10)})
+		if message(err) != "etcdserver: permission denied" || h.entries() != before {
+			t.Fatalf("UserAdd by ann: %v after %d proposals", err, h.entries()-before)
+		}
+		add := &pb.AuthUserAddRequest{Name: "newcomer", Password: "secret-1", HashedPassword: "theirs"}
+		must(c.UserAdd(root, add))(t)
+		must(h.login("newcomer", "secret-1"))(t)
+		must(c.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "newcomer", Password: "secret-2"}))(t)
+		must(h.login("newcomer", "secret-2"))(t)
+		log := must(os.ReadFile(h.member.LogFiles()[0]))(t)
+		for text, want := range map[string]bool{"newcomer": true, "secret-": false, "theirs": false} {
+			if got := bytes.Contains(log, []byte(text)); got != want {
+				t.Errorf("the log contains %q: %v, want %v", text, got, want)
+			}
+		}
+	})
 }
 
 // If users change after the password was checked, the password must be checked again.
 func TestAuthenticateAgain(t *testing.T) {
-	h, users, p := startGuarded(t, Options{})
-	p.answer = func(r *pb.InternalRaftRequest) (any, error) {
-		revision := users.revision()
-		if len(p.seen) < 3 {
-			revision = users.bump()
+	virtual.Test(t, func(t *testing.T) {
+		h := startGuarded(t)
+		c, root := pb.NewAuthClient(h.conn), h.as("root")
+		for changed, want := range map[string]string{
+			"bob": "", "ann": "etcdserver: authentication failed, invalid user ID or password",
+		} {
+			change := &pb.AuthUserChangePasswordRequest{Name: "ann", Password: "right"}
+			must(c.UserChangePassword(root, change))(t)
+			change = &pb.AuthUserChangePasswordRequest{Name: changed, Password: "other"}
+			var resp *pb.AuthenticateResponse
+			errs := h.inOrder(
+				func() error { return errOf(c.UserChangePassword(root, change)) },
+				func() (err error) { resp, err = h.login("ann", "right"); return err },
+			)
+			if errs[0] != nil || message(errs[1]) != want {
+				t.Fatalf("a login of ann while the password of %s changes: %v, want %q", changed, errs, want)
+			}
+			ctx := metadata.AppendToOutgoingContext(h.ctx, "token", resp.GetToken())
+			if want == "" && (!h.isComplete(resp.Header) || writer(ctx, h.conn) != "ann") {
+				t.Errorf("the response is incomplete, or its token is invalid: %v", resp)
+			}
 		}
-		resp := &pb.AuthenticateResponse{Header: &pb.ResponseHeader{}, Token: "part.7"}
-		id := auth.Identity{Username: r.Authenticate.Name, Revision: revision}
-		return apply.Authenticated{AuthenticateResponse: resp, Identity: id}, nil
-	}
-	resp, err := pb.NewAuthClient(h.conn).Authenticate(h.ctx, &pb.AuthenticateRequest{Name: "ann", Password: "right"})
-	if err != nil || resp.Token != "part.7" || resp.Header.GetMemberId() != 2 || len(p.seen) != 3 {
-		t.Fatalf("%v, %v, after %d proposals", resp, err, len(p.seen))
-	}
-	_, err = pb.NewAuthClient(h.conn).Authenticate(h.ctx, &pb.AuthenticateRequest{Name: "ann", Password: "wrong"})
-	if message(err) != "etcdserver: authentication failed, invalid user ID or password" {
-		t.Fatal(err)
-	}
+	})
 }
 
-// Without Auth, every call is allowed, and tokens are ignored.
+// Without authentication, every call is allowed, and tokens are ignored.
 func TestWithoutAuth(t *testing.T) {
-	h := start(t, newFake(), Options{})
-	h.ctx = h.as("garbage")
-	if _, err := pb.NewMaintenanceClient(h.conn).Hash(h.ctx, &pb.HashRequest{}); err != nil {
-		t.Error(err)
+	virtual.Test(t, func(t *testing.T) {
+		h := start(t)
+		ctx := h.as("garbage")
+		must(pb.NewMaintenanceClient(h.conn).Hash(ctx, &pb.HashRequest{}))(t)
+		if got := writer(ctx, h.conn); got != "anybody" {
+			t.Errorf("a put: %s", got)
+		}
+	})
+}
+
+// startSecure starts a member with TLS and the users of addUsers. It also returns a connection whose certificate has
+// the given common name. certificateUsers is the value of --client-cert-auth.
+func startSecure(t *testing.T, certificateUsers bool, commonName string) (*harness, *grpc.ClientConn) {
+	ca := certs.NewAuthority(t, "authority")
+	member := ca.Issue(t, certs.Spec{IPs: []string{"127.0.1.1"}})
+	client := func(name string) *tls.Config {
+		c := ca.Client(t, ca.Issue(t, certs.Spec{CommonName: name}))
+		c.ServerName = "127.0.1.1"
+		return c
 	}
-	if _, err := pb.NewKVClient(h.conn).Put(h.ctx, &pb.PutRequest{Key: []byte("k")}); err != nil {
-		t.Error(err)
-	}
-	if h.fake.proposed[0].Header != nil {
-		t.Errorf("proposed with header %v", h.fake.proposed[0].Header)
-	}
+	h := start(t, cluster.TLS(tlsconfig.Settings{
+		CertFile: member.CertFile, KeyFile: member.KeyFile, TrustedCAFile: ca.CertFile,
+		ClientCertAuth: certificateUsers,
+	}, client("root")))
+	h.conn = h.newConn(grpc.WithTransportCredentials(credentials.NewTLS(client("root"))))
+	h.addUsers()
+	return h, h.newConn(grpc.WithTransportCredentials(credentials.NewTLS(client(commonName))))
 }
 
 // The common name of a client certificate is the user of a call, if this is enabled and there is no token.
 func TestCertificateUsers(t *testing.T) {
-	authority := certs.NewAuthority(t, "authority")
-	member := authority.Client(t, authority.Issue(t, certs.Spec{CommonName: "member", IPs: []string{"127.0.0.1"}}))
-	member.ClientAuth, member.ClientCAs = tls.RequireAndVerifyClientCert, member.RootCAs
+	const nobody = "etcdserver: user name is empty"
 	for _, test := range []struct {
 		name         string
 		certificates bool
 		subject      string
+		token        string // the user whose token the calls have
 		metadata     []string
 		want         string
-		nobody       bool
 	}{
-		{"certificate", true, "ann", nil, "ann", false},
-		{"token first", true, "ann", []string{"token", "bob"}, "bob", false},
-		{"without a name", true, "", nil, "", false},
-		{"through the gateway", true, "ann", []string{"grpcgateway-accept", "*/*"}, "", true},
-		{"disabled", false, "ann", nil, "", true},
+		{"certificate", true, "ann", "", nil, "ann"},
+		{"token first", true, "ann", "bob", nil, "bob"},
+		{"without a name", true, "", "", nil, "etcdserver: permission denied"},
+		{"through the gateway", true, "ann", "", []string{"grpcgateway-accept", "*/*"}, nobody},
+		{"disabled", false, "ann", "", nil, nobody},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			f := newFake()
-			f.credentials = credentials.NewTLS(member)
-			h, _, p := startGuardedWith(t, f, Options{CertificateUsers: test.certificates})
-			shown := credentials.NewTLS(authority.Client(t, authority.Issue(t, certs.Spec{CommonName: test.subject})))
-			conn, err := grpc.NewClient("passthrough:///member", append(h.dialOptions(), grpc.WithTransportCredentials(shown))...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			ctx := metadata.AppendToOutgoingContext(h.ctx, test.metadata...)
-			_, err = pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
-			if p.last() == nil {
-				t.Fatal(err)
-			}
-			if got := p.last().Header.GetUsername(); got != test.want {
-				t.Errorf("proposed as %q, want %q", got, test.want)
-			}
-			if nobody := p.last().Header.GetAuthRevision() == 0; nobody != test.nobody {
-				t.Errorf("proposed without a user: %v, want %v", nobody, test.nobody)
-			}
-			_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte(test.want + "k")})
-			if err == nil {
-				t.Error("the caller could read the key of another user")
-			}
+			virtual.Test(t, func(t *testing.T) {
+				h, conn := startSecure(t, test.certificates, test.subject)
+				if err := h.enableAuth(); err != nil {
+					t.Fatal(err)
+				}
+				ctx := h.ctx
+				if test.token != "" {
+					ctx = h.as(test.token)
+				}
+				ctx = metadata.AppendToOutgoingContext(ctx, test.metadata...)
+				if got := writer(ctx, conn); got != test.want {
+					t.Errorf("proposed as %q, want %q", got, test.want)
+				}
+				if errOf(pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("root")})) == nil {
+					t.Error("the caller could read the key of another user")
+				}
+			})
 		})
 	}
 }
 
-// lateAuth is the Auth of a member that has not yet applied the entry which enables authentication.
-type lateAuth struct {
-	*fakeAuth
-	enabled atomic.Bool
-}
-
-func (a *lateAuth) Enabled() bool { return a.enabled.Load() }
-
+// A command that follows the one that enables authentication in the log is proposed again, with the name of its caller.
 func TestCommandWhileAuthenticationIsEnabled(t *testing.T) {
-	users := &lateAuth{fakeAuth: newFakeAuth()}
-	tries := 0
-	proposer := clientLog{callers: callers{auth: users}, log: proposerFunc(func(_ context.Context, r *pb.InternalRaftRequest) (any, error) {
-		tries++
-		users.enabled.Store(true) // applies the entry that enables authentication
-		if r.GetHeader().GetUsername() == "" {
-			return nil, auth.ErrUserEmpty
+	virtual.Test(t, func(t *testing.T) {
+		h, conn := startSecure(t, true, "ann")
+		must(pb.NewKVClient(conn).Range(h.ctx, &pb.RangeRequest{Key: []byte("ann")}))(t) // connects
+		put := func(ctx context.Context) func() error {
+			return func() error { return errOf(pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("ann")})) }
 		}
-		return r.Header.Username, nil
-	})}
-	asAnn := metadata.NewIncomingContext(t.Context(), metadata.Pairs("token", "ann"))
-	if who, err := proposer.proposeAdmitted(asAnn, &pb.InternalRaftRequest{Put: &pb.PutRequest{}}); who != "ann" || err != nil || tries != 2 {
-		t.Errorf("proposed as %v after %d tries, error %v; want ann after 2 tries", who, tries, err)
-	}
-	users.enabled.Store(false)
-	if _, err := proposer.proposeAdmitted(t.Context(), &pb.InternalRaftRequest{Put: &pb.PutRequest{}}); !errors.Is(err, auth.ErrUserEmpty) {
-		t.Errorf("without a token: got %v, want ErrUserEmpty", err)
-	}
+		withoutUser := metadata.AppendToOutgoingContext(h.ctx, "grpcgateway-accept", "*/*")
+		errs := h.inOrder(h.enableAuth, put(h.ctx), put(withoutUser))
+		if errs[0] != nil || errs[1] != nil || message(errs[2]) != "etcdserver: user name is empty" {
+			t.Errorf("enabling, a put of ann, and a put without a user: %v", errs)
+		}
+	})
 }

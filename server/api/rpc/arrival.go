@@ -28,7 +28,7 @@ func (s *service) noteArrival(ctx context.Context, method string) context.Contex
 	if !strings.HasSuffix(method, "/Watch") {
 		return ctx
 	}
-	return context.WithValue(ctx, arrivalKey{}, arrival{s.Headers.Header().Revision, time.Now()})
+	return context.WithValue(ctx, arrivalKey{}, arrival{s.newHeader().Revision, time.Now()})
 }
 
 // arrivedWith returns the revision that the store had when the stream of ctx arrived. It returns 0 if the stream arrived

@@ -2,19 +2,20 @@ package rpc
 
 import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 )
 
 // checkRange returns an error if a range request is invalid in itself, independently of the state of the store.
 func checkRange(r *pb.RangeRequest) error {
 	if len(r.GetKey()) == 0 {
-		return ErrEmptyKey
+		return apierror.ErrEmptyKey
 	}
 	if _, known := pb.RangeRequest_SortOrder_name[int32(r.SortOrder)]; !known {
-		return ErrInvalidSortOption
+		return apierror.ErrInvalidSortOption
 	}
 	if _, known := pb.RangeRequest_SortTarget_name[int32(r.SortTarget)]; !known {
-		return ErrInvalidSortOption
+		return apierror.ErrInvalidSortOption
 	}
 	return nil
 }
@@ -22,7 +23,7 @@ func checkRange(r *pb.RangeRequest) error {
 func checkPut(r *pb.PutRequest) error {
 	switch {
 	case len(r.GetKey()) == 0:
-		return ErrEmptyKey
+		return apierror.ErrEmptyKey
 	case r.IgnoreValue && len(r.Value) != 0:
 		return apply.ErrValueProvided
 	case r.IgnoreLease && r.Lease != 0:
@@ -33,7 +34,7 @@ func checkPut(r *pb.PutRequest) error {
 
 func checkDeleteRange(r *pb.DeleteRangeRequest) error {
 	if len(r.GetKey()) == 0 {
-		return ErrEmptyKey
+		return apierror.ErrEmptyKey
 	}
 	return nil
 }
@@ -45,7 +46,7 @@ func checkTxn(r *pb.TxnRequest, maxOps int) error {
 		return err
 	}
 	if writesTwice(r.Success) || writesTwice(r.Failure) {
-		return ErrDuplicateKey
+		return apierror.ErrDuplicateKey
 	}
 	return nil
 }
@@ -55,11 +56,11 @@ func checkTxn(r *pb.TxnRequest, maxOps int) error {
 func checkTxnOps(r *pb.TxnRequest, maxOps int) error {
 	longest := max(len(r.GetCompare()), len(r.GetSuccess()), len(r.GetFailure()))
 	if longest > maxOps {
-		return ErrTooManyOps
+		return apierror.ErrTooManyOps
 	}
 	for _, c := range r.GetCompare() {
 		if len(c.GetKey()) == 0 {
-			return ErrEmptyKey
+			return apierror.ErrEmptyKey
 		}
 	}
 	for _, ops := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {

@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 )
 
@@ -21,26 +23,26 @@ func TestCheckSingle(t *testing.T) {
 		want error
 	}{
 		{"range", checkRange(&pb.RangeRequest{Key: key, SortOrder: 2, SortTarget: 4}), nil},
-		{"range without key", checkRange(&pb.RangeRequest{SortOrder: 9}), ErrEmptyKey},
-		{"range nil", checkRange(nil), ErrEmptyKey},
-		{"range order", checkRange(&pb.RangeRequest{Key: key, SortOrder: 3}), ErrInvalidSortOption},
-		{"range negative order", checkRange(&pb.RangeRequest{Key: key, SortOrder: -1}), ErrInvalidSortOption},
-		{"range target", checkRange(&pb.RangeRequest{Key: key, SortTarget: 5}), ErrInvalidSortOption},
+		{"range without key", checkRange(&pb.RangeRequest{SortOrder: 9}), apierror.ErrEmptyKey},
+		{"range nil", checkRange(nil), apierror.ErrEmptyKey},
+		{"range order", checkRange(&pb.RangeRequest{Key: key, SortOrder: 3}), apierror.ErrInvalidSortOption},
+		{"range negative order", checkRange(&pb.RangeRequest{Key: key, SortOrder: -1}), apierror.ErrInvalidSortOption},
+		{"range target", checkRange(&pb.RangeRequest{Key: key, SortTarget: 5}), apierror.ErrInvalidSortOption},
 		{"put", checkPut(&pb.PutRequest{Key: key, Value: key, Lease: 3}), nil},
-		{"put without key", checkPut(&pb.PutRequest{IgnoreValue: true, Value: key}), ErrEmptyKey},
+		{"put without key", checkPut(&pb.PutRequest{IgnoreValue: true, Value: key}), apierror.ErrEmptyKey},
 		{"put keeps value", checkPut(&pb.PutRequest{Key: key, IgnoreValue: true, Lease: 1}), nil},
 		{"put value twice", checkPut(&pb.PutRequest{Key: key, IgnoreValue: true, Value: key}), apply.ErrValueProvided},
 		{"put lease twice", checkPut(&pb.PutRequest{Key: key, IgnoreLease: true, Lease: 1}), apply.ErrLeaseProvided},
 		{"put both twice", checkPut(&pb.PutRequest{Key: key, IgnoreLease: true, Lease: 1, IgnoreValue: true, Value: key}),
 			apply.ErrValueProvided},
 		{"delete", checkDeleteRange(&pb.DeleteRangeRequest{Key: key, RangeEnd: []byte("a")}), nil},
-		{"delete without key", checkDeleteRange(&pb.DeleteRangeRequest{RangeEnd: key}), ErrEmptyKey},
+		{"delete without key", checkDeleteRange(&pb.DeleteRangeRequest{RangeEnd: key}), apierror.ErrEmptyKey},
 		{"stream", checkStreamable(&pb.RangeRequest{SortTarget: pb.RangeRequest_VALUE}), nil},
 		{"stream ascending", checkStreamable(&pb.RangeRequest{SortOrder: pb.RangeRequest_ASCEND}), nil},
 		{"stream descending", checkStreamable(&pb.RangeRequest{SortOrder: pb.RangeRequest_DESCEND, MinModRevision: 1}),
-			ErrStreamSort},
-		{"stream by value", checkStreamable(&pb.RangeRequest{SortOrder: 1, SortTarget: 4}), ErrStreamSort},
-		{"stream filter", checkStreamable(&pb.RangeRequest{MaxCreateRevision: 1}), ErrStreamRevisionFilter},
+			apierror.ErrStreamSort},
+		{"stream by value", checkStreamable(&pb.RangeRequest{SortOrder: 1, SortTarget: 4}), apierror.ErrStreamSort},
+		{"stream filter", checkStreamable(&pb.RangeRequest{MaxCreateRevision: 1}), apierror.ErrStreamRevisionFilter},
 	} {
 		if !errors.Is(test.got, test.want) {
 			t.Errorf("%s: got %v, want %v", test.name, test.got, test.want)
@@ -56,7 +58,7 @@ func TestCheckSingle(t *testing.T) {
 func TestCheckTxn(t *testing.T) {
 	datadriven.Walk(t, "testdata/txn", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			maxOps := defaultMaxTxnOps
+			maxOps := config.DefaultMaxTxnOps
 			if d.HasArg("max-ops") {
 				d.ScanArgs(t, "max-ops", &maxOps)
 			}

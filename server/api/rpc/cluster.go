@@ -11,7 +11,7 @@ import (
 // clusterService serves the membership. The response headers contain no revision, because members are not part of the store.
 type clusterService struct {
 	pb.UnimplementedClusterServer
-	service
+	*service
 }
 
 func (s *clusterService) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
@@ -19,10 +19,13 @@ func (s *clusterService) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) 
 	if err != nil {
 		return nil, membership.ErrInvalidURLs
 	}
-	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
+	if err := s.requireCurrentRoot(ctx); err != nil {
 		return nil, err
 	}
-	added, members, err := s.Cluster.Add(ctx, urls, r.IsLearner)
+	if err := s.Like.CheckAdd(r.IsLearner); err != nil {
+		return nil, err
+	}
+	added, members, err := s.Members.Add(ctx, urls, r.IsLearner)
 	if err != nil {
 		return nil, err
 	}
@@ -30,10 +33,10 @@ func (s *clusterService) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) 
 }
 
 func (s *clusterService) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
-	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
+	if err := s.requireCurrentRoot(ctx); err != nil {
 		return nil, err
 	}
-	members, err := s.Cluster.Remove(ctx, r.ID)
+	members, err := s.Members.Remove(ctx, r.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -42,10 +45,10 @@ func (s *clusterService) MemberRemove(ctx context.Context, r *pb.MemberRemoveReq
 
 // MemberUpdate accepts all URLs without validating them, as etcd does.
 func (s *clusterService) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
-	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
+	if err := s.requireCurrentRoot(ctx); err != nil {
 		return nil, err
 	}
-	members, err := s.Cluster.Update(ctx, r.ID, r.PeerURLs)
+	members, err := s.Members.Update(ctx, r.ID, r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -55,10 +58,10 @@ func (s *clusterService) MemberUpdate(ctx context.Context, r *pb.MemberUpdateReq
 func (s *clusterService) MemberPromote(
 	ctx context.Context, r *pb.MemberPromoteRequest,
 ) (*pb.MemberPromoteResponse, error) {
-	if err := s.requireCurrentRoot(ctx, s.KV); err != nil {
+	if err := s.requireCurrentRoot(ctx); err != nil {
 		return nil, err
 	}
-	members, err := s.Cluster.Promote(ctx, r.ID)
+	members, err := s.Members.Promote(ctx, r.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -70,15 +73,15 @@ func (s *clusterService) MemberList(ctx context.Context, r *pb.MemberListRequest
 		return nil, err
 	}
 	if r.Linearizable {
-		if err := s.KV.LinearizableRead(ctx); err != nil {
+		if err := s.Reader.LinearizableRead(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return &pb.MemberListResponse{Header: s.memberHeader(), Members: s.Cluster.Members()}, nil
+	return &pb.MemberListResponse{Header: s.memberHeader(), Members: s.Members.Members()}, nil
 }
 
 func (s *clusterService) memberHeader() *pb.ResponseHeader {
-	h := s.Headers.Header()
+	h := s.newHeader()
 	h.Revision = 0
 	return h
 }

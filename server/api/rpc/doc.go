@@ -7,16 +7,18 @@
 // upkeep.etcdserverpb.KV, which is the name in our generated code (names.go). The put passes through these steps:
 //
 //	codec.go         decodes the request; its key and value point into the received bytes
-//	interceptors.go  calls the observer; refuses the call on a member that cannot serve (refusal.go), and on a learner;
+//	interceptors.go  counts the call; refuses it on a member that cannot serve (refusal.go), and on a learner;
 //	                 checks the client's version; refuses the call if the client requires a leader and there is none
-//	kv.go            Admission: is there space for the put?  ErrNoSpace  -> ResourceExhausted
+//	kv.go            nospace.Guard: is there space for it?   ErrNoSpace  -> ResourceExhausted
 //	check.go         is the request valid?                   ErrEmptyKey -> InvalidArgument
-//	kv.go            Proposer: adds the put to the log       -> *pb.PutResponse with the revision of the put
-//	propose.go       Headers: adds the cluster ID, the member ID and the term to the header
+//	propose.go       proposal.Log: adds the put to the log   -> *pb.PutResponse with the revision of the put
+//	server.go        adds the cluster ID, the member ID and the term to the header
 //	interceptors.go  converts an error to a gRPC status, by the table in package apierror
 //	codec.go         encodes the response into a pooled buffer, which gRPC returns to the pool after sending it
 //
 // The order of the checks is the same as in etcd. So if a request has several errors, clients get the same one as from etcd.
+//
+// To understand the package, read server.go, kv.go and propose.go. The memory budget for responses is in large.go.
 //
 // In this package, "gRPC" means the server on which the services run, server/api/grpcserver.
 //
@@ -29,10 +31,11 @@
 //
 // # Dependencies and errors
 //
-// The package has no state except for open streams, and stores nothing. It declares its dependencies as small interfaces in
-// api.go. The server implements them, and tests replace them with fakes.
+// The package has no state except for open streams, and stores nothing. It calls the other parts of the member
+// directly; see Parts. With --like=etcd, it calls package likeetcd wherever etcd behaves differently. Its tests run on
+// whole members.
 //
-// Only this package converts the errors of other packages to the codes and texts that clients get. Clients match on
+// Package apierror converts the errors of other packages to the codes and texts that clients get. Clients match on
 // these texts, so they are exactly those of etcd.
 //
 // # Permissions

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/apply"
 )
 
@@ -24,7 +25,7 @@ func (s *maintenanceService) Downgrade(ctx context.Context, r *pb.DowngradeReque
 			return nil, err
 		}
 		if r.Action == pb.DowngradeRequest_VALIDATE {
-			return &pb.DowngradeResponse{Header: s.Headers.Header(), Version: s.clusterVersion()}, nil
+			return &pb.DowngradeResponse{Header: s.newHeader(), Version: s.clusterVersion()}, nil
 		}
 		job.Enabled, job.Ver = true, target.String()+".0"
 	case pb.DowngradeRequest_CANCEL:
@@ -32,7 +33,7 @@ func (s *maintenanceService) Downgrade(ctx context.Context, r *pb.DowngradeReque
 		return nil, apply.ErrUnknownCommand
 	}
 	version := s.clusterVersion()
-	resp, err := propose[*pb.DowngradeResponse](ctx, s.Proposer, &pb.InternalRaftRequest{DowngradeInfoSet: job})
+	resp, err := propose[*pb.DowngradeResponse](ctx, s.service, &pb.InternalRaftRequest{DowngradeInfoSet: job})
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func (s *maintenanceService) Downgrade(ctx context.Context, r *pb.DowngradeReque
 
 // clusterVersion returns the cluster version in the form for clients, such as "3.7". It is empty if the version is unknown.
 func (s *maintenanceService) clusterVersion() string {
-	version, err := parseMinor(s.Maintenance.ClusterVersion())
+	version, err := parseMinor(s.Self.Cluster.Version())
 	if err != nil {
 		return ""
 	}
@@ -53,20 +54,20 @@ func (s *maintenanceService) clusterVersion() string {
 func (s *maintenanceService) validateDowngrade(ctx context.Context, target string) (minorVersion, error) {
 	wanted, err := parseMinor(target)
 	if err != nil {
-		return wanted, ErrDowngradeFormat
+		return wanted, apierror.ErrDowngradeFormat
 	}
-	if err := s.KV.LinearizableRead(ctx); err != nil {
+	if err := s.Reader.LinearizableRead(ctx); err != nil {
 		return wanted, err
 	}
-	cluster, err := parseMinor(s.Maintenance.ClusterVersion())
+	cluster, err := parseMinor(s.Self.Cluster.Version())
 	if err != nil {
-		return wanted, ErrDowngradeNoVersion
+		return wanted, apierror.ErrDowngradeNoVersion
 	}
 	if wanted.major != cluster.major || wanted.minor+1 != cluster.minor {
-		return wanted, ErrDowngradeTarget
+		return wanted, apierror.ErrDowngradeTarget
 	}
-	if s.Maintenance.DowngradeInfo().Enabled {
-		return wanted, ErrDowngradeInProgress
+	if s.Self.Cluster.Downgrade().Enabled {
+		return wanted, apierror.ErrDowngradeInProgress
 	}
 	return wanted, nil
 }
@@ -84,13 +85,13 @@ func parseMinor(text string) (minorVersion, error) {
 	}
 	parts := strings.Split(text, ".")
 	if len(parts) != 2 && len(parts) != 3 {
-		return v, ErrDowngradeFormat
+		return v, apierror.ErrDowngradeFormat
 	}
 	numbers := make([]uint64, len(parts))
 	for i, part := range parts {
 		n, err := strconv.ParseUint(part, 10, 32)
 		if err != nil {
-			return v, ErrDowngradeFormat
+			return v, apierror.ErrDowngradeFormat
 		}
 		numbers[i] = n
 	}

@@ -10,6 +10,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // electionService serves elections. The leader is the caller whose key is first in the queue of the election. The
@@ -33,7 +34,7 @@ func (s *electionService) Campaign(
 		return nil, err
 	}
 	if !isFirst {
-		if _, err := s.wait(ctx, p, ErrNotElected); err != nil {
+		if _, err := s.wait(ctx, p, apierror.ErrNotElected); err != nil {
 			return nil, err
 		}
 	}
@@ -47,7 +48,7 @@ func (s *electionService) Proclaim(
 	ctx context.Context, r *v3electionpb.ProclaimRequest,
 ) (*v3electionpb.ProclaimResponse, error) {
 	if r.Leader == nil {
-		return nil, ErrNoLeaderKey
+		return nil, apierror.ErrNoLeaderKey
 	}
 	lease, err := s.session(ctx, r.Leader.Lease)
 	if err != nil {
@@ -61,7 +62,7 @@ func (s *electionService) Proclaim(
 		return nil, err
 	}
 	if !resp.Succeeded {
-		return nil, ErrNotElected
+		return nil, apierror.ErrNotElected
 	}
 	return &v3electionpb.ProclaimResponse{Header: resp.Header}, nil
 }
@@ -70,7 +71,7 @@ func (s *electionService) Proclaim(
 // or was created again by another caller, Resign has no effect and returns no error.
 func (s *electionService) Resign(ctx context.Context, r *v3electionpb.ResignRequest) (*v3electionpb.ResignResponse, error) {
 	if r.Leader == nil {
-		return nil, ErrNoLeaderKey
+		return nil, apierror.ErrNoLeaderKey
 	}
 	resp, err := s.txn(ctx, resignation(r.Leader.Key, r.Leader.Rev))
 	if err != nil {
@@ -79,14 +80,14 @@ func (s *electionService) Resign(ctx context.Context, r *v3electionpb.ResignRequ
 	return &v3electionpb.ResignResponse{Header: resp.Header}, nil
 }
 
-// Leader returns the key and value of the current leader, or ErrNoneElected.
+// Leader returns the key and value of the current leader, or apierror.ErrNoneElected.
 func (s *electionService) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3electionpb.LeaderResponse, error) {
 	resp, err := s.first(ctx, queuePrefix(r.Name))
 	if err != nil {
 		return nil, err
 	}
 	if len(resp.Kvs) == 0 {
-		return nil, ErrNoneElected
+		return nil, apierror.ErrNoneElected
 	}
 	return &v3electionpb.LeaderResponse{Header: resp.Header, Kv: resp.Kvs[0]}, nil
 }
@@ -103,11 +104,11 @@ func (s *electionService) Observe(
 			return ctx.Err()
 		}
 		if err != nil {
-			return ErrObserveClosed // for any error, as in etcd
+			return apierror.ErrObserveClosed // for any error, as in etcd
 		}
 		who, err := s.kv.access(ctx)
 		if err != nil {
-			return ErrObserveClosed
+			return apierror.ErrObserveClosed
 		}
 		// If this function cancels a watcher, the next call of first fails.
 		allowed := s.kv.stillReads(ctx, who, prefix, keyrange.PrefixEnd(prefix))

@@ -23,7 +23,7 @@ type healthService struct {
 
 	mu struct {
 		sync.Mutex     // is held until the status is stored, so that two updates cannot overtake each other
-		defrags    int // the calls of Defragment in progress, if Options.NotServingOnDefrag is set
+		defrags    int // the calls of Defragment in progress, if the feature gate StopGRPCServiceOnDefrag is on
 		stored     healthpb.HealthCheckResponse_ServingStatus
 	}
 }

@@ -14,8 +14,9 @@ import (
 //
 // Handlers whose responses may be large return a value for the codec: the protobuf message, *encodedRange, or *reserved if memory is
 // reserved for it. The generated interface allows only the first, so methods.go registers the handlers itself.
-type kvService struct{ service }
+type kvService struct{ *service }
 
+// Range reads a key or a range of keys, at the current revision or an earlier one.
 func (s *kvService) Range(ctx context.Context, r *pb.RangeRequest) (any, error) {
 	return s.timedRange(ctx, r, apply.Encodable(r))
 }
@@ -40,21 +41,21 @@ func (s *kvService) serveRange(ctx context.Context, r *pb.RangeRequest, encoded 
 	if err != nil {
 		return nil, err
 	}
-	if encoded {
-		return s.encodeRange(ctx, allowed, r)
+	if !encoded {
+		return forCodec(s.readRange(ctx, allowed, r))
 	}
-	return forCodec(s.readRange(ctx, allowed, r))
+	return s.encodeRange(ctx, allowed, r)
 }
 
 // beforeRange checks the permissions for a valid range request, and blocks until this member can serve it.
 func (s *kvService) beforeRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
 	if !r.Serializable {
-		if err := s.KV.LinearizableRead(ctx); err != nil {
+		if err := s.Reader.LinearizableRead(ctx); err != nil {
 			return access{}, err
 		}
 	}
 	allowed, err := s.reader(ctx, r.Key, r.RangeEnd)
-	if err != nil || !s.Limits.Active() {
+	if err != nil || !s.Self.Limits.Active() {
 		return allowed, err
 	}
 	return allowed, s.awaitTurn(ctx, allowed, limits.Range{Key: r.Key, End: r.RangeEnd})
@@ -66,7 +67,7 @@ func (s *kvService) readRange(ctx context.Context, allowed access, r *pb.RangeRe
 ) {
 	reserved, err = s.readWithin(ctx, allowed, 2, reading{
 		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
-			resp, err = s.LimitedKV.RangeWithin(ctx, r, maxBytes)
+			resp, err = s.Reader.Range(ctx, r, maxBytes)
 			return int64(resp.SizeVT()), err
 		},
 		drop: func() { resp = nil },
@@ -80,59 +81,38 @@ func (s *kvService) readRange(ctx context.Context, allowed access, r *pb.RangeRe
 	return resp, reserved, nil
 }
 
-// encodeRange reads a range and returns the response for the codec. It copies the pairs in the encoding in which the
-// database stores them, without decoding them.
-func (s *kvService) encodeRange(ctx context.Context, allowed access, r *pb.RangeRequest) (any, error) {
-	pairs := pairWriter{pool: s.codec.buffers}
-	var resp *pb.RangeResponse
-	reserved, err := s.readWithin(ctx, allowed, 1, reading{
-		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
-			pairs.reset()
-			resp, err = s.LimitedKV.EncodedRange(ctx, r, maxBytes, pairs.add)
-			return pairs.held, err
-		},
-		drop: pairs.reset,
-	})
-	if err != nil {
-		pairs.reset()
-		return nil, err
-	}
-	s.header(resp.Header)
-	return pairs.message(resp, reserved)
-}
-
 func (s *kvService) Put(ctx context.Context, r *pb.PutRequest) (any, error) {
 	command := &pb.InternalRaftRequest{Put: r}
-	if err := s.Admission.Admit(ctx, command); err != nil {
+	if err := s.Space.Admit(ctx, command); err != nil {
 		return nil, err
 	}
 	if err := checkPut(r); err != nil {
 		return nil, err
 	}
 	if !r.PrevKv {
-		return propose[*pb.PutResponse](ctx, s.Proposer, command)
+		return propose[*pb.PutResponse](ctx, s.service, command)
 	}
-	return forCodec(proposeReserved[*pb.PutResponse](ctx, &s.service, command))
+	return forCodec(proposeReserved[*pb.PutResponse](ctx, s.service, command))
 }
 
 func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (any, error) {
 	if err := checkDeleteRange(r); err != nil {
 		return nil, err
 	}
-	return forCodec(proposeReserved[*pb.DeleteRangeResponse](ctx, &s.service, &pb.InternalRaftRequest{DeleteRange: r}))
+	return forCodec(proposeReserved[*pb.DeleteRangeResponse](ctx, s.service, &pb.InternalRaftRequest{DeleteRange: r}))
 }
 
 // Txn executes a transaction. It goes through the log, unless it is read-only.
 func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (any, error) {
 	command := &pb.InternalRaftRequest{Txn: r}
-	if err := s.Admission.Admit(ctx, command); err != nil {
+	if err := s.Space.Admit(ctx, command); err != nil {
 		return nil, err
 	}
-	if err := checkTxn(r, s.opts.MaxTxnOps); err != nil {
+	if err := checkTxn(r, int(s.Self.Config.MaxTxnOps)); err != nil {
 		return nil, err
 	}
 	if !readOnly(r) {
-		return forCodec(proposeReserved[*pb.TxnResponse](ctx, &s.service, command))
+		return forCodec(proposeReserved[*pb.TxnResponse](ctx, s.service, command))
 	}
 	resp, reserved, err := s.readTxn(ctx, r)
 	if err != nil {
@@ -144,7 +124,7 @@ func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (any, error) {
 
 func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.TxnResponse, reserved *budget.Reservation, err error) {
 	if !serializable(r) {
-		if err := s.KV.LinearizableRead(ctx); err != nil {
+		if err := s.Reader.LinearizableRead(ctx); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -168,7 +148,7 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 	}
 	reserved, err = s.readWithin(ctx, allowed, 2, reading{
 		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
-			resp, err = s.LimitedKV.ReadTxnWithin(ctx, r, maxBytes)
+			resp, err = s.Reader.Txn(ctx, r, maxBytes)
 			return int64(resp.SizeVT()), err
 		},
 		drop: func() { resp = nil },
@@ -182,8 +162,8 @@ func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.C
 	if err := s.requireRoot(ctx); err != nil {
 		return nil, err
 	}
-	value, err := s.Proposer.Propose(ctx, &pb.InternalRaftRequest{Compaction: r})
-	result, ok := value.(CompactResult)
+	value, err := s.propose(ctx, &pb.InternalRaftRequest{Compaction: r})
+	result, ok := value.(apply.CompactResult)
 	if ok && r.Physical && result.Done() != nil {
 		select {
 		case <-result.Done():

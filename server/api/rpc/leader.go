@@ -66,7 +66,8 @@ func (w *leaderWatch) run(ctx context.Context) {
 			missed = 0
 			continue
 		}
-		if missed++; missed >= cutAfterTimeouts {
+		missed++
+		if missed >= cutAfterTimeouts {
 			w.cut()
 		}
 	}

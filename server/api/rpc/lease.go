@@ -16,13 +16,13 @@ import (
 // leaseService serves leases.
 type leaseService struct {
 	pb.UnimplementedLeaseServer
-	service
+	*service
 	// lastID is the last ID that this member has chosen. Leases are stored in the order of their IDs, so consecutive
 	// ones share a page of the database, whereas each random one would rewrite a page of its own.
 	lastID atomic.Int64
 }
 
-func newLeaseService(s service) *leaseService {
+func newLeaseService(s *service) *leaseService {
 	leases := &leaseService{service: s}
 	// A random start keeps members and their restarts apart. The upper half of the range gives all IDs the same length.
 	const first, reserve = 1 << 62, 1 << 56
@@ -34,7 +34,7 @@ func newLeaseService(s service) *leaseService {
 // is proposed, so that all members use the same.
 func (s *leaseService) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	command := &pb.InternalRaftRequest{LeaseGrant: r}
-	if err := s.Admission.Admit(ctx, command); err != nil {
+	if err := s.Space.Admit(ctx, command); err != nil {
 		return nil, err
 	}
 	if err := s.requireUser(ctx); err != nil {
@@ -45,7 +45,10 @@ func (s *leaseService) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) 
 		if chosen {
 			r.ID = s.lastID.Add(1)
 		}
-		resp, err := propose[*pb.LeaseGrantResponse](ctx, s.Proposer, command)
+		if err := s.Leases.DetachOrphans(ctx, r.ID); err != nil {
+			return nil, err
+		}
+		resp, err := propose[*pb.LeaseGrantResponse](ctx, s.service, command)
 		if chosen && errors.Is(err, lease.ErrExists) {
 			continue // a client has chosen this ID for another lease
 		}
@@ -58,7 +61,7 @@ func (s *leaseService) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest
 	if err := s.requireUser(ctx); err != nil {
 		return nil, err
 	}
-	return propose[*pb.LeaseRevokeResponse](ctx, s.Proposer, &pb.InternalRaftRequest{LeaseRevoke: r})
+	return propose[*pb.LeaseRevokeResponse](ctx, s.service, &pb.InternalRaftRequest{LeaseRevoke: r})
 }
 
 // LeaseKeepAlive renews each lease that the client sends, and returns its TTL. For an unknown lease, it
@@ -155,11 +158,14 @@ func (s *leaseService) LeaseTimeToLive(
 }
 
 // LeaseLeases returns all leases. This requires the permission to read all keys that are attached to a lease.
+//
+// Like etcd, it does not start with a linearizable read, because it must work during an outage, even before the loss of
+// the leader is noticed. The result includes all leases that were granted through this member.
 func (s *leaseService) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	if err := s.requireUser(ctx); err != nil {
 		return nil, err
 	}
-	header, ids := s.Headers.Header(), s.Leases.List()
+	header, ids := s.newHeader(), s.Self.Lessor.List()
 	allowed, err := s.access(ctx)
 	if err != nil {
 		return nil, err

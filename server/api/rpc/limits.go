@@ -14,10 +14,10 @@ import (
 // awaitTurn blocks until the limits allow a read whose permissions were already checked. This may take long, so call it before
 // reserving memory or pinning a revision.
 func (s *service) awaitTurn(ctx context.Context, allowed access, ranges ...limits.Range) error {
-	if !s.Limits.Active() {
+	if !s.Self.Limits.Active() {
 		return nil
 	}
-	return s.Limits.Read(ctx, ranges, allowed.id.Username, func() string { return addressOf(ctx) })
+	return s.Self.Limits.Read(ctx, ranges, allowed.id.Username, func() string { return addressOf(ctx) })
 }
 
 // rangesOf returns the ranges of a read-only transaction.
@@ -34,7 +34,7 @@ func rangesOf(r *pb.TxnRequest) (ranges []limits.Range) {
 // client, because all calls of the gateway share one connection in memory.
 const GatewayClient = gatewayPrefix + "client"
 
-// GatewayRequest is the metadata key with which the JSON gateway passes on the ID of the HTTP request, for Options.GatewayRequest.
+// GatewayRequest is the metadata key with which the JSON gateway passes on the ID of the HTTP request.
 const GatewayRequest = gatewayPrefix + "request"
 
 // clientAddress returns the address from which a call comes, or nil if it is unknown.

@@ -5,6 +5,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 )
 
 // lockService serves locks. Each lock has a queue of keys. The caller whose key is first in the queue holds the lock.
@@ -24,7 +25,7 @@ func (s *lockService) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3loc
 		return nil, err
 	}
 	if !isFirst {
-		if header, err = s.wait(ctx, p, ErrLockExpired); err != nil {
+		if header, err = s.wait(ctx, p, apierror.ErrLockExpired); err != nil {
 			return nil, err
 		}
 	}

@@ -16,7 +16,7 @@ type kvServer struct {
 	kvDefaults
 }
 
-// kvDefaults is like upkeepDefaults.
+// kvDefaults embeds the generated defaults one level deeper, so that the methods of kvService hide them.
 type kvDefaults struct{ pb.UnimplementedKVServer }
 
 var _ pb.KVServer = kvServer{}

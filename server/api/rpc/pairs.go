@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"context"
+
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -15,6 +17,27 @@ const kvsField protowire.Number = 2
 // The pairs of a response are collected in several buffers, called pieces. Each piece is as large as all
 // previous ones together, within these limits, so that small responses use little memory.
 const firstPieceBytes, largestPieceBytes = 4 << 10, 256 << 10
+
+// encodeRange reads a range and returns the response for the codec. It copies the pairs in the encoding in which the
+// database stores them, without decoding them.
+func (s *kvService) encodeRange(ctx context.Context, allowed access, r *pb.RangeRequest) (any, error) {
+	pairs := pairWriter{pool: s.codec.buffers}
+	var resp *pb.RangeResponse
+	reserved, err := s.readWithin(ctx, allowed, 1, reading{
+		read: func(ctx context.Context, maxBytes int64) (bytes int64, err error) {
+			pairs.reset()
+			resp, err = s.Reader.EncodedRange(ctx, r, maxBytes, pairs.add)
+			return pairs.held, err
+		},
+		drop: pairs.reset,
+	})
+	if err != nil {
+		pairs.reset()
+		return nil, err
+	}
+	s.header(resp.Header)
+	return pairs.message(resp, reserved)
+}
 
 // encodedRange is an encoded pb.RangeResponse. Its pairs are copied only once, from the database to the buffers that gRPC sends:
 //

@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 	"github.com/upkeep-kv/upkeep/tests/support/ports"
 )
@@ -38,8 +39,8 @@ func TestPeerTxnChecks(t *testing.T) {
 		err := conn.Invoke(ctx, "/etcdserverpb.KV/Txn", txn, &pb.TxnResponse{}, grpc.WaitForReady(true))
 		want := fmt.Sprint(status.Convert(err).Message())
 		got := ""
-		if err := checkTxn(txn, defaultMaxTxnOps); err != nil {
-			got = textPrefix + err.Error()
+		if err := checkTxn(txn, config.DefaultMaxTxnOps); err != nil {
+			got = apierror.TextPrefix + err.Error()
 			refused++
 		}
 		if got != want {

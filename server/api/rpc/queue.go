@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
 	"github.com/upkeep-kv/upkeep/server/state/auth"
 )
 
@@ -42,7 +43,7 @@ const leaveTimeout = 10 * time.Second
 type queue struct {
 	kv         kvServer
 	leases     *leaseService
-	noTakeover bool // see Options.NoTakeover
+	noTakeover bool // see likeetcd.Etcd.SkipsTakeover
 }
 
 // place is a caller's key in a queue.
@@ -149,7 +150,7 @@ func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHe
 	if err != nil {
 		return nil, err
 	}
-	users, lasts := who.auth.(lastingUsers)
+	lasts := who.auth != nil && !q.kv.Like.ChecksAccessOnce()
 	if lasts {
 		ctx = actingAs(ctx, who.id.Username)
 	}
@@ -167,7 +168,7 @@ func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHe
 		if len(mine) == 0 || mine[0].CreateRevision != p.rev {
 			return nil, lost
 		}
-		if lasts && !stillWrites(users, who, p.key) {
+		if lasts && !stillWrites(who, p.key) {
 			return textOnly[*pb.ResponseHeader](nil, auth.ErrPermissionDenied)
 		}
 		if len(earlier) == 0 {
@@ -184,8 +185,8 @@ func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHe
 }
 
 // stillWrites reports whether the user of who still exists, and may read and write key.
-func stillWrites(users lastingUsers, who access, key []byte) bool {
-	sameUser := users.StillReads(who.id, key, nil)
+func stillWrites(who access, key []byte) bool {
+	sameUser := who.auth.StillReads(who.id, key, nil)
 	who.id.Revision = math.MaxUint64 // only the current permissions count
 	return sameUser && who.write(key, nil) == nil
 }
@@ -193,7 +194,7 @@ func stillWrites(users lastingUsers, who access, key []byte) bool {
 // events creates watchers, and calls fn with each of their responses that contains events. It returns when fn returns false
 // or a watcher is canceled, for example because its history is compacted.
 func (q *queue) events(ctx context.Context, fn func(*watch.Response) (bool, error), watchers ...watch.CreateOptions) error {
-	stream := q.kv.Watches.NewStream()
+	stream := q.kv.Self.Hub.NewStream()
 	defer stream.Close()
 	for _, opt := range watchers {
 		if _, _, err := stream.Create(opt); err != nil {
@@ -268,7 +269,7 @@ func textOnly[T any](resp T, err error) (T, error) {
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return resp, err
 	}
-	return resp, errors.New(status.Convert(Status(err)).Message())
+	return resp, errors.New(status.Convert(apierror.Status(err)).Message())
 }
 
 func queuePrefix(name []byte) []byte { return append(append([]byte(nil), name...), '/') }

@@ -1,47 +1,43 @@
-package rpc
+package rpc_test
 
 import (
-	"context"
-	"errors"
 	"testing"
+	"testing/synctest"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
-
-// unreadable is a store that can be written, but not read.
-type unreadable struct{ KV }
-
-func (unreadable) LinearizableRead(context.Context) error { return errors.New("no answer") }
 
 // If a caller gets an error while it waits in the queue, its key must be deleted. Otherwise nobody could get past it while its lease lives.
 func TestFailedCallersLeaveTheQueue(t *testing.T) {
-	for name, call := range map[string]func(h *harness) error{
-		"Lock": func(h *harness) error {
-			_, err := v3lockpb.NewLockClient(h.conn).Lock(h.ctx, &v3lockpb.LockRequest{Name: []byte("q"), Lease: 0x77})
-			return err
-		},
-		"Campaign": func(h *harness) error {
-			_, err := v3electionpb.NewElectionClient(h.conn).Campaign(h.ctx, &v3electionpb.CampaignRequest{Name: []byte("q"), Lease: 0x77})
-			return err
-		},
+	name := []byte("ann")
+	for method, request := range map[string]proto.Message{
+		"/v3lockpb.Lock/Lock":             &v3lockpb.LockRequest{Name: name},
+		"/v3electionpb.Election/Campaign": &v3electionpb.CampaignRequest{Name: name},
 	} {
-		t.Run(name, func(t *testing.T) {
-			f := newFake()
-			deps := f.deps()
-			deps.KV = unreadable{f}
-			h := startWith(t, f, deps, Options{})
-			for _, key := range []string{"q/1", "q/77"} { // the fake cannot create the caller's key
-				must(f.Propose(h.ctx, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key)}}))(t)
+		virtual.Test(t, func(t *testing.T) {
+			h := startGuarded(t)
+			kv, ann, root := pb.NewKVClient(h.conn), h.as("ann"), h.as("root")
+			queued := func() int64 {
+				return must(kv.Range(root, &pb.RangeRequest{Key: []byte("ann/"), RangeEnd: []byte("ann0")}))(t).Count
 			}
-			if err := call(h); message(err) != "no answer" {
-				t.Fatalf("got %v", err)
+			must(kv.Put(root, &pb.PutRequest{Key: []byte("ann/1")}))(t)
+			result := make(chan error)
+			go func() { result <- h.conn.Invoke(ann, method, request, &emptypb.Empty{}) }()
+			synctest.Wait()
+			if n := queued(); n != 2 {
+				t.Fatalf("%s: the queue has %d keys, want 2", method, n)
 			}
-			last := f.proposed[len(f.proposed)-1].GetTxn()
-			unlessFirst := last.GetSuccess()[0].GetRequestTxn().GetFailure()
-			if len(unlessFirst) != 1 || string(unlessFirst[0].GetRequestDeleteRange().GetKey()) != "q/77" {
-				t.Errorf("the last write is %v, want the deletion of q/77", last)
+			// When its turn comes, the caller cannot read the queue.
+			must(pb.NewAuthClient(h.conn).RoleDelete(root, &pb.AuthRoleDeleteRequest{Role: "ann"}))(t)
+			must(kv.DeleteRange(root, &pb.DeleteRangeRequest{Key: []byte("ann/1")}))(t)
+			if err := <-result; message(err) != "etcdserver: permission denied" || queued() != 0 {
+				t.Errorf("%s: got %v, and %d keys are left", method, err, queued())
 			}
 		})
 	}

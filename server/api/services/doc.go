@@ -1,9 +1,8 @@
 // Package services executes the calls that a running member receives, with its log and its replicated state. Package
-// rpc has already checked the requests of clients and their permissions, and package server connects the two.
+// rpc calls it, after checking the requests of clients and their permissions.
 //
 //	Reader       answers reads from the state that this member has applied
 //	Leases       renews leases, and revokes those that have expired
-//	Grants       detaches the keys of a lost lease before its ID is granted again
 //	Tokens       keeps the tokens of clients valid on all members
 //	PeerCalls    serves the other members
 //

@@ -22,7 +22,7 @@
 // from applying entries, because it hangs or has no room. The waits are for clients that have no other member to go to:
 // a start or a stall often ends in time.
 //
-// The Gate keeps no state. Packages lifetime, healing, joining and raftnode observe the conditions, and package rpc
+// The Gate keeps no state. Packages lifetime, repair, joining and raftnode observe the conditions, and package rpc
 // knows what each call needs.
 package serving
 
@@ -32,6 +32,11 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/server/cluster/lifetime"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/maintenance/repair"
+	"github.com/upkeep-kv/upkeep/server/state/apierror"
+	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
 // Needs is the set of conditions without which a member cannot serve a call.
@@ -51,54 +56,39 @@ var ErrStarting = errors.New("this member is starting")
 // etcd's Go client makes this many attempts. If it has one endpoint, it pauses for at least clientPause between them.
 const clientAttempts, clientPause = 100, 22 * time.Millisecond
 
-// Damage says whether the member has withdrawn because of damage.
-type Damage interface {
-	// Refusal returns an error from the moment at which the member withdraws.
-	Refusal() error
-	// Serving returns a context that ends soon after that moment.
-	Serving() context.Context
-}
-
-// Gate admits calls. If one of the first six fields is nil, its condition always holds.
+// Gate admits calls.
 type Gate struct {
-	Ready     <-chan struct{} // closed at the end of the start
-	Damage    Damage
-	KeepsUp   func() context.Context // see raftnode.Node.KeepsUp
-	InService func() context.Context // see raftnode.Node.InService
-	// Stall returns an error while the member waits for a disk, even if the others cannot do without it. See Healthy.
-	Stall func() error
-	// Separate returns an error while the member's log is not that of the other machines in its flags.
-	Separate func() error
-
-	ElectionTimeout, RequestTimeout time.Duration
+	Self      *self.Self
+	Healer    *repair.Healer // nil with --like=etcd
+	Obstacles *lifetime.Obstacles
 }
+
+// likeEtcd reports whether the member refuses calls only while it starts.
+func (g *Gate) likeEtcd() bool { return g.Self.Config.Like == config.LikeEtcd }
 
 // Refusal returns the reason why the member cannot serve a call now, or nil if it can. It does not block.
 func (g *Gate) Refusal(needs Needs) error {
-	if needs&Start != 0 && g.Ready != nil {
-		select {
-		case <-g.Ready:
-		default:
-			return ErrStarting
-		}
+	if needs&Start != 0 && !routine.Closed(g.Self.Ready) {
+		return ErrStarting
 	}
-	if needs&Data != 0 && g.Damage != nil {
-		if err := g.Damage.Refusal(); err != nil {
+	if g.likeEtcd() {
+		return nil
+	}
+	if needs&Data != 0 {
+		if err := g.Healer.Refusal(); err != nil {
 			return err
 		}
 	}
-	if needs&Unity != 0 && g.Separate != nil {
-		if err := g.Separate(); err != nil {
-			return err
-		}
+	if needs&Unity != 0 && g.Obstacles.Joining.Separate() != nil {
+		return apierror.ErrSeparate // callers are not authenticated yet, so only the status has the details
 	}
-	if needs&Log != 0 && g.InService != nil {
-		if inService := g.InService(); inService.Err() != nil {
+	if needs&Log != 0 {
+		if inService := g.Self.Node.InService(); inService.Err() != nil {
 			return context.Cause(inService)
 		}
 	}
-	if needs&Pace != 0 && g.KeepsUp != nil {
-		if keepsUp := g.KeepsUp(); keepsUp.Err() != nil {
+	if needs&Pace != 0 {
+		if keepsUp := g.Self.Node.KeepsUp(); keepsUp.Err() != nil {
 			return context.Cause(keepsUp)
 		}
 	}
@@ -106,9 +96,10 @@ func (g *Gate) Refusal(needs Needs) error {
 }
 
 // Healthy reports whether a load balancer should send clients to the member. A short stall, in which the member only
-// lacks Pace, does not count, because a balancer may close the connections of an unhealthy member.
+// lacks Pace, does not count, because a balancer may close the connections of an unhealthy member. A wait for
+// a disk does count, even if the others cannot do without this member.
 func (g *Gate) Healthy() bool {
-	return g.Refusal(Start|Data|Log|Unity) == nil && (g.Stall == nil || g.Stall() == nil)
+	return g.Refusal(Start|Data|Log|Unity) == nil && (g.likeEtcd() || g.Obstacles.Stall() == nil)
 }
 
 // Admit is like Refusal, but first waits as the table in the package comment says, or until ctx ends. repeats says
@@ -116,18 +107,19 @@ func (g *Gate) Healthy() bool {
 func (g *Gate) Admit(ctx context.Context, needs Needs, repeats bool) error {
 	if g.Refusal(needs&Start) != nil {
 		select {
-		case <-g.Ready:
+		case <-g.Self.Ready:
 		case <-ctx.Done():
-		case <-time.After(g.ElectionTimeout):
+		case <-time.After(g.Self.Config.ElectionTimeout):
 		}
 	}
 	if repeats && needs&Log != 0 {
 		needs |= Pace
 	}
 	// With this pause, the attempts of a client with one endpoint together last as long as a request may take.
-	pause := g.RequestTimeout/clientAttempts - clientPause
+	timeout := g.Self.Config.RequestTimeout()
+	pause := timeout/clientAttempts - clientPause
 	waitsForLog := func() bool { return g.Refusal(needs&(Start|Data|Unity)) == nil && g.Refusal(needs) != nil }
-	for end := time.Now().Add(g.RequestTimeout); waitsForLog() && time.Now().Before(end); {
+	for end := time.Now().Add(timeout); waitsForLog() && time.Now().Before(end); {
 		if routine.Sleep(ctx, pause) != nil || repeats {
 			break
 		}
@@ -139,18 +131,21 @@ func (g *Gate) Admit(ctx context.Context, needs Needs, repeats bool) error {
 // refusal. The caller must call release at the end of the call.
 func (g *Gate) While(ctx context.Context, needs Needs) (_ context.Context, release func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	if g.likeEtcd() {
+		return ctx, func() { cancel(nil) }
+	}
 	var forget []func() bool
 	endWith := func(period context.Context) {
 		forget = append(forget, context.AfterFunc(period, func() { cancel(context.Cause(period)) }))
 	}
-	if needs&Data != 0 && g.Damage != nil {
-		endWith(g.Damage.Serving())
+	if needs&Data != 0 {
+		endWith(g.Healer.Serving())
 	}
-	if needs&Log != 0 && g.InService != nil {
-		endWith(g.InService())
+	if needs&Log != 0 {
+		endWith(g.Self.Node.InService())
 	}
-	if needs&Pace != 0 && g.KeepsUp != nil {
-		endWith(g.KeepsUp())
+	if needs&Pace != 0 {
+		endWith(g.Self.Node.KeepsUp())
 	}
 	return ctx, func() {
 		for _, f := range forget {

@@ -42,7 +42,7 @@ func newStoppedMember(opts Options) *stoppedMember {
 	m.space = quota.NewDiskSpace(m.dir.Snap, cfg.WALDir, boot.Disk{}.Free, m.logger)
 	m.boot = boot.New(boot.Options{
 		Config: cfg, Logger: m.logger, Version: release.Version, LogNeeds: m.space.LogNeeds,
-		Database: backend.Config{Quota: m.room.Quota, BatchBytes: budget.NewMember(0).BatchBytes()},
+		Database: backend.Config{Quota: m.room.Quota, BatchBytes: budget.NewShares(0).BatchBytes()},
 	})
 	return m
 }

@@ -81,6 +81,16 @@ func requestErrors() []wireError {
 	}
 }
 
+// Errors of locks and elections. The table does not contain them, so clients get exactly these texts, with the code
+// Unknown.
+var (
+	ErrLockExpired   = errors.New("mutex: session is expired")
+	ErrNotElected    = errors.New("election: not leader")
+	ErrNoneElected   = errors.New("election: no leader")
+	ErrObserveClosed = errors.New("election: observe closed early")
+	ErrNoLeaderKey   = errors.New(`"leader" field must be provided`)
+)
+
 // ErrDamaged is returned by a member that has withdrawn from its clients.
 var ErrDamaged = errors.New("the database of this member is damaged" + phrases.UseAnotherMember)
 

@@ -15,49 +15,49 @@ const (
 	followInterval = 10 * time.Second
 )
 
-// Member has the budgets of one member, and sizes the buffers of its parts.
-type Member struct {
+// Shares divides the memory of one member: it has the budgets, and sizes the buffers of the other parts.
+type Shares struct {
 	Responses *Budget
 	Requests  LargeRequests
 	fixed     int64
 }
 
-// NewMember returns budgets for the given memory. If that is 0, they are sized for the process.
-func NewMember(bytes int64) Member {
-	m := Member{fixed: bytes}
-	m.Responses, m.Requests = New(m.bytes()), LargeRequests{New(m.bytes() / requestShare)}
-	return m
+// NewShares returns budgets for the given memory. If that is 0, they are sized for the process.
+func NewShares(bytes int64) Shares {
+	s := Shares{fixed: bytes}
+	s.Responses, s.Requests = New(s.bytes()), LargeRequests{New(s.bytes() / requestShare)}
+	return s
 }
 
-func (m Member) bytes() int64 { return cmp.Or(m.fixed, OfProcess()) }
+func (s Shares) bytes() int64 { return cmp.Or(s.fixed, OfProcess()) }
 
 // Follow keeps the budgets in proportion to Go's memory limit and to the number of its processors. Both can change at
 // run time.
-func (m Member) Follow(ctx context.Context) {
+func (s Shares) Follow(ctx context.Context) {
 	for routine.Sleep(ctx, followInterval) == nil {
-		m.Responses.Resize(m.bytes())
-		m.Requests.Resize(m.bytes() / requestShare)
+		s.Responses.Resize(s.bytes())
+		s.Requests.Resize(s.bytes() / requestShare)
 	}
 }
 
 // WatchBytes returns the memory limit for the queues of all watchers. If clients do not read their events, gRPC also
 // queues several times this amount. Therefore the limit must be low on machines with little memory.
-func (m Member) WatchBytes() int {
+func (s Shares) WatchBytes() int {
 	const least, most = 4 << 20, 64 << 20
-	return int(min(max(m.Responses.Largest()/8, least), most))
+	return int(min(max(s.Responses.Largest()/8, least), most))
 }
 
 // BatchBytes returns the size from which a batch is committed to the database at once. If the disk is slow, two batches
 // wait for it, and their data is also in the log and in bbolt's pages. So a member with little memory needs small
 // batches.
-func (m Member) BatchBytes() int {
+func (s Shares) BatchBytes() int {
 	const least, most = 1 << 20, 32 << 20
-	return int(min(max(m.Responses.Largest()/16, least), most))
+	return int(min(max(s.Responses.Largest()/16, least), most))
 }
 
 // LogBytes returns the memory for entries of the log. It is several times the size of a batch, whose entries stay until
 // it is committed.
-func (m Member) LogBytes() uint64 { return uint64(max(m.Responses.Largest()/2, 8<<20)) }
+func (s Shares) LogBytes() uint64 { return uint64(max(s.Responses.Largest()/2, 8<<20)) }
 
 // LargeRequests is the memory for large requests until they are answered. It implements grpcserver.Requests.
 type LargeRequests struct{ *Budget }

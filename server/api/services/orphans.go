@@ -6,35 +6,21 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
-	"github.com/upkeep-kv/upkeep/server/state/self"
 )
 
-// Grants implements rpc.Proposer. It passes all commands to the log, and prepares the grants of leases.
-//
 // A restore to an older revision can leave orphans: keys that name a lease that does not exist. If this ID were granted
 // again, a member would attach them to the new lease at its next start, and not before. So the revocation would delete
-// them on some members only. Grants prevents this with ordinary puts, which all releases and etcd apply alike.
-type Grants struct{ Self *self.Self }
-
-// Propose proposes a client's command, and returns its result.
-func (g Grants) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, error) {
-	if req.LeaseGrant != nil {
-		if err := g.detachOrphans(ctx, req.LeaseGrant.ID); err != nil {
-			return nil, err
-		}
-	}
-	return g.Self.Log.Propose(ctx, req)
-}
+// them on some members only. DetachOrphans prevents this with ordinary puts, which all releases and etcd apply alike.
 
 // detachBytes is the approximate size of a transaction that detaches orphans.
 const detachBytes = 32 << 10
 
-// detachOrphans writes the orphans of a lease again, without the lease. It needs no linearizable read: keys become
-// orphans only before a cluster starts, so a member that lags misses none.
-func (g Grants) detachOrphans(ctx context.Context, id int64) error {
-	for keys := g.Self.Lessor.Orphans(id); len(keys) > 0; {
-		txn, used, err := g.nextDetachment(ctx, id, keys)
-		if err != nil || g.Self.Lessor.Exists(id) { // if the lease exists, the keys may belong to it
+// DetachOrphans writes the orphans of a lease again, without the lease, before its ID is granted. It needs no
+// linearizable read: keys become orphans only before a cluster starts, so a member that lags misses none.
+func (l Leases) DetachOrphans(ctx context.Context, id int64) error {
+	for keys := l.Self.Lessor.Orphans(id); len(keys) > 0; {
+		txn, used, err := l.nextDetachment(ctx, id, keys)
+		if err != nil || l.Self.Lessor.Exists(id) { // if the lease exists, the keys may belong to it
 			return err
 		}
 		if len(txn.Success) == 0 {
@@ -42,7 +28,7 @@ func (g Grants) detachOrphans(ctx context.Context, id int64) error {
 			continue
 		}
 		// The transaction fails if one of the keys has changed, so the next round reads the same keys again.
-		if err := g.Self.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Txn: txn}); err != nil {
+		if err := l.Self.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Txn: txn}); err != nil {
 			return err
 		}
 	}
@@ -51,10 +37,10 @@ func (g Grants) detachOrphans(ctx context.Context, id int64) error {
 
 // nextDetachment returns a transaction that detaches those of the first keys that still name the lease, and the number
 // of keys that it has examined.
-func (g Grants) nextDetachment(ctx context.Context, id int64, keys []string) (txn *pb.TxnRequest, used int, err error) {
+func (l Leases) nextDetachment(ctx context.Context, id int64, keys []string) (txn *pb.TxnRequest, used int, err error) {
 	txn = &pb.TxnRequest{}
 	for size := 0; used < len(keys) && size < detachBytes; used++ {
-		found, err := g.Self.Store.Range(ctx, []byte(keys[used]), nil, mvcc.RangeOptions{KeysOnly: true})
+		found, err := l.Self.Store.Range(ctx, []byte(keys[used]), nil, mvcc.RangeOptions{KeysOnly: true})
 		if err != nil {
 			return nil, 0, err
 		}
