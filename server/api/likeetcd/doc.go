@@ -1,6 +1,6 @@
 // Package likeetcd makes a member behave like etcd where etcd is harder on its clients, for --like=etcd. A program
-// whose tests pass on such a member has met the behavior that it will meet in production. docs/compatibility.md marks
-// the differences that are reproduced.
+// whose tests pass on such a member has met the behavior that it will meet in production. docs/compatibility.md and
+// tests/e2e/interop/compat/differences.md mark the differences that are reproduced.
 //
 // The package works at the edge of the member: it intercepts calls, packages rpc and services call it where etcd
 // differs, and it wraps the state machine of the raft node. Apply and the storage do not know about it.

@@ -16,7 +16,8 @@ import (
 )
 
 // likeScripts matches the scripts for --like=etcd. The comment above each line that differs names a row of
-// docs/compatibility.md, as in "Row: defragmentation". The other lines show that the option does not do too much.
+// docs/compatibility.md or differences.md, as in "Row: defragmentation". The other lines show that the option does not
+// do too much.
 const likeScripts = "testdata/like/*"
 
 // TestLikeEtcd plays each script on etcd and on Upkeep with --like=etcd. Both must have the outputs of etcd. Where a
@@ -65,16 +66,18 @@ func readScript(t *testing.T, path string) scenario.Script {
 	return script
 }
 
-// TestReproducedRows checks that the rows that docs/compatibility.md marks as reproduced are exactly those that the
-// scripts name.
+// TestReproducedRows checks that the rows that docs/compatibility.md and differences.md mark as reproduced are exactly
+// those that the scripts name.
 func TestReproducedRows(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "compatibility.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	var marked, tested []string
-	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \|.*\| yes \|$`).FindAllSubmatch(page, -1) {
-		marked = append(marked, string(row[1]))
+	for _, path := range []string{filepath.Join(proc.Root(t), "docs", "compatibility.md"), "differences.md"} {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \|.*\| yes \|$`).FindAllSubmatch(page, -1) {
+			marked = append(marked, string(row[1]))
+		}
 	}
 	paths, _ := filepath.Glob(likeScripts) // the pattern is valid
 	for _, path := range paths {

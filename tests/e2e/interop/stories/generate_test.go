@@ -155,7 +155,7 @@ func (g *generator) expand(text string) string {
 }
 
 func TestStoriesUseEverything(t *testing.T) {
-	// docs/compatibility.md lists an emptied directory as not reproduced.
+	// ../compat/differences.md lists an emptied directory as not reproduced.
 	used := map[string]bool{"wipe": true}
 	name := regexp.MustCompile(`^(probe )?(?:m\d )?(?:json )?(?:briefly )?([a-z-]+)`)
 	for seed := range uint64(500) {
