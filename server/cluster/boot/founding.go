@@ -41,7 +41,7 @@ func (d Dir) writeFounding(files vfs.FS, s joining.FoundingState) error {
 func (d Dir) RemoveUnstarted() error { return datadir.RemoveUnstarted(d.MemberPath()) }
 
 // locate sets the name and the URLs of a member with --join, unless its flags contain them. They are in the member list, or in the file if
-// the member has not applied the list yet. If the member has moved, it corrects them later; see joining.Responder.
+// the member has not applied the list yet. If the member has moved, it corrects them later; see responder.Responder.
 func (b *Boot) locate() error {
 	if !b.Config.Joins() {
 		return nil

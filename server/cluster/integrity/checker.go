@@ -58,8 +58,6 @@ type Config struct {
 	// CompactionInterval is the time between two comparisons of the hashes that members compute during compactions.
 	CompactionInterval time.Duration
 	Logger             *zap.Logger
-	// Found is called with each verdict that contains a difference. It may be nil.
-	Found func(Verdict)
 }
 
 // Checker compares the members periodically. It runs on every member, but only the leader compares.
@@ -75,9 +73,6 @@ type Checker struct {
 func StartChecker(cluster Cluster, config Config) *Checker {
 	if config.Logger == nil {
 		config.Logger = zap.NewNop()
-	}
-	if config.Found == nil {
-		config.Found = func(Verdict) {}
 	}
 	c := &Checker{cluster: cluster, config: config}
 	c.loops.Start(
@@ -113,10 +108,10 @@ func (c *Checker) compareNow(ctx context.Context) error {
 	case err != nil && !errors.Is(err, ErrNotComparable):
 		return err
 	case !v.Equal() || v.Compared+v.healing() == len(v.Answers):
-		return Report(ctx, c.cluster, v, c.config.Logger, c.config.Found)
+		return Report(ctx, c.cluster, v, c.config.Logger)
 	}
 	if compacted := compareCompacted(ctx, c.cluster, v); !compacted.Equal() {
-		return Report(ctx, c.cluster, compacted, c.config.Logger, c.config.Found)
+		return Report(ctx, c.cluster, compacted, c.config.Logger)
 	}
 	return fmt.Errorf("%w: %s", ErrNotComparable, v.Detail())
 }
@@ -139,7 +134,7 @@ func (c *Checker) compareCompactions(ctx context.Context) error {
 		v := Judge(answers)
 		if !v.Equal() {
 			c.checkedUpTo = own.Revision
-			return Report(ctx, c.cluster, v, c.config.Logger, c.config.Found)
+			return Report(ctx, c.cluster, v, c.config.Logger)
 		}
 		if v.Complete() {
 			c.checkedUpTo = own.Revision
@@ -206,13 +201,12 @@ func ask(ctx context.Context, cluster Cluster, rev int64) []Answer {
 	return answers
 }
 
-// Report does nothing if the members agree. Otherwise it calls found with the verdict, and raises a CORRUPT alarm for each member that
-// differs from the majority and does not rebuild itself. In a tie, it raises the alarm for member 0.
-func Report(ctx context.Context, cluster Cluster, v Verdict, logger *zap.Logger, found func(Verdict)) error {
+// Report does nothing if the members agree. Otherwise it raises a CORRUPT alarm for each member that differs from
+// the majority and does not rebuild itself. In a tie, it raises the alarm for member 0.
+func Report(ctx context.Context, cluster Cluster, v Verdict, logger *zap.Logger) error {
 	if v.Equal() {
 		return nil
 	}
-	found(v)
 	if v.Tie {
 		logger.Error("members differ and no hash has a majority; raising the CORRUPT alarm without naming a member",
 			zap.String("answers", v.Detail()))

@@ -117,7 +117,7 @@ type Service struct {
 	Proved func(member uint64, host string)
 	Logger *zap.Logger
 
-	strangers recent
+	strangers NamedHosts
 }
 
 // questionTimeout is how long a caller may take to send its question.
@@ -135,7 +135,7 @@ func (s *Service) Ask(stream grpc.BidiStreamingServer[peerpb.JoiningMessage, pee
 	}
 	host := hostOf(stream.Context())
 	if !s.Secret.accepts(m.Proof, callerSide, own, m.Challenge, m.Content) {
-		if s.strangers.isNew(host) {
+		if s.strangers.IsNew(host) {
 			s.Logger.Warn("refused a machine that does not know the secret in --join-token-file", zap.String("from", host))
 		}
 		return errUnproven
@@ -204,15 +204,16 @@ const (
 	mostNamed     = 100
 )
 
-// recent remembers which hosts the log has named.
-type recent struct {
+// NamedHosts remembers which hosts the log has named.
+type NamedHosts struct {
 	mu struct {
 		sync.Mutex
 		named map[string]time.Time
 	}
 }
 
-func (r *recent) isNew(host string) bool {
+// IsNew reports whether the log should name a host, and remembers that it does.
+func (r *NamedHosts) IsNew(host string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last, found := r.mu.named[host]; found && time.Since(last) < namedInterval {

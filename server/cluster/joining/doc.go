@@ -15,10 +15,8 @@
 //
 // If no machine has data, they found a cluster together; founding.go explains how.
 //
-// Members also use these questions to find each other after their addresses have changed; see Member.FollowAddresses.
-//
-// Members call the other machines in the list, too (strangers.go). On Kubernetes, package statefulset supplies this
-// list.
+// Package responder has the side of a running member. It also uses these questions to find members whose addresses have
+// changed, and calls the other machines in the list. On Kubernetes, package statefulset supplies this list.
 //
 // With --join-token-file, each question and each answer proves that its sender knows the secret in this file; see Secret.
 package joining

@@ -1,8 +1,6 @@
 package joining
 
 import (
-	"context"
-	"maps"
 	"slices"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -46,33 +44,4 @@ func KnowsMore(a *peerpb.JoiningAnswer, members []membership.Member) bool {
 			return m.ID == listed.ID && !m.IsLearner
 		})
 	})
-}
-
-func (m *Responder) isLeftBehindBy(a *peerpb.JoiningAnswer) bool {
-	if !a.Left {
-		return false
-	}
-	list, _ := m.Settings.Machines() // none if the list cannot be read
-	return LeavesBehind(a, list)
-}
-
-// Inquire asks all machines that this member can find whether it was removed, and returns those that answer.
-func (m *Responder) Inquire(ctx context.Context) (witnesses []Witness) {
-	answers := m.askEverybody(ctx, true)
-	for _, u := range slices.Sorted(maps.Keys(answers)) {
-		switch a := answers[u]; {
-		case a == nil:
-		case m.isLeftBehindBy(a):
-			witnesses = append(witnesses, Witness{URL: u, ForcedID: a.From.MemberId})
-		case !m.isSameCluster(a):
-			witnesses = append(witnesses, Witness{URL: u})
-		default:
-			removed := refusal.Of(a) == refusal.Removed
-			witnesses = append(witnesses, Witness{
-				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && !a.Left,
-				HasMajority: SpeaksFor(a, m.ClusterID, m.Lineage()), KnowsMore: KnowsMore(a, m.Cluster.Members()),
-			})
-		}
-	}
-	return witnesses
 }

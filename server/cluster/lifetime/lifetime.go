@@ -5,7 +5,7 @@
 // of these steps.
 //
 // A Tracker knows whether the running member is ready, and why it stops. A member that cannot continue may leave one
-// of its Notes, on which the next Starter acts.
+// of its boot.Notes, on which the next Starter acts.
 package lifetime
 
 import (

@@ -3,7 +3,7 @@ package lifetime
 import (
 	"cmp"
 
-	"github.com/upkeep-kv/upkeep/server/cluster/joining"
+	"github.com/upkeep-kv/upkeep/server/cluster/responder"
 	"github.com/upkeep-kv/upkeep/server/cluster/selfcheck"
 )
 
@@ -12,7 +12,7 @@ type Obstacles struct {
 	Log       LogStall
 	Commit    CommitStall
 	SelfCheck *selfcheck.Checker
-	Joining   *joining.Responder
+	Joining   *responder.Responder
 }
 
 // Stall returns an error while this member cannot write because it waits for a disk.

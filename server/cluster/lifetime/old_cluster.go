@@ -10,7 +10,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/server/cluster/joining"
+	"github.com/upkeep-kv/upkeep/server/cluster/responder"
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
@@ -21,7 +21,7 @@ type OldCluster struct {
 	Repository *backup.Repository
 	Node       *raftnode.Node
 	Store      *mvcc.Store
-	Others     *joining.Responder
+	Others     *responder.Responder
 	Logger     *zap.Logger
 }
 

@@ -43,7 +43,7 @@ func TestRebuildOvertakesStop(t *testing.T) {
 			Config: config.Default(), State: &replica.State{Backend: db, Cluster: membership.New(1, 1)},
 		},
 		Life:  New(zap.NewNop(), func() error { return nil }),
-		Notes: Notes{Dir: boot.Dir{Snap: dir}, Files: overtaken{meanwhile: rebuild}, Logger: zap.NewNop()},
+		Notes: boot.Notes{Dir: boot.Dir{Snap: dir}, Files: overtaken{meanwhile: rebuild}, Logger: zap.NewNop()},
 	}
 	w.Self.Config.RebuildFromPeers = true
 	close(w.Life.Started)

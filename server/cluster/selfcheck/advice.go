@@ -52,7 +52,7 @@ func besideUnidentified(urls []string) holdReason {
 // withChoice adds the steps for keeping either side to the cause of a hold.
 func (c *Checker) withChoice(cause string) holdReason {
 	err := fmt.Errorf("this member takes no writes, because %s. To keep the forced cluster, stop this member, move "+
-		"--data-dir %q away, and add it there. %s", cause, c.Dir.Root, c.keepOld())
+		"--data-dir %q away, and add it there. %s", cause, c.Notes.Dir.Root, c.keepOld())
 	return holdReason{err, err.Error()}
 }
 
@@ -75,16 +75,16 @@ func (c *Checker) keepOld() string {
 }
 
 // report logs the reason for a hold when it changes, and the end of the hold.
-func (v *vigil) report(reason holdReason) {
+func (v *successorWatch) report(reason holdReason) {
 	switch {
 	case reason.gist == v.reported.gist:
 	case reason.err != nil:
-		v.Logger.Error("there are two clusters", zap.Error(reason.err))
+		v.Self.Logger.Error("there are two clusters", zap.Error(reason.err))
 	case len(v.Successors()) > 0:
-		v.Logger.Warn("this member continues, but waits again if the forced cluster takes writes",
+		v.Self.Logger.Warn("this member continues, but waits again if the forced cluster takes writes",
 			zap.String("advice", v.keepOld()))
 	default:
-		v.Logger.Warn("this member continues, because the other cluster no longer holds it")
+		v.Self.Logger.Warn("this member continues, because the other cluster no longer holds it")
 	}
 	v.reported = reason
 }

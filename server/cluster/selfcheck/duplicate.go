@@ -24,10 +24,10 @@ const duplicateInterval = 5 * time.Second
 // contains for this member. If the second process answers there, this process never receives a message, so it stops.
 func (c *Checker) FindDuplicate(ctx context.Context) {
 	for warned := false; routine.Sleep(ctx, duplicateInterval) == nil; {
-		if c.IsReady() {
+		if c.isReady() {
 			return
 		}
-		own, found := c.Cluster.Member(c.ID)
+		own, found := c.Self.Cluster.Member(c.Self.ID)
 		if !found {
 			continue
 		}
@@ -40,13 +40,16 @@ func (c *Checker) FindDuplicate(ctx context.Context) {
 		case err == nil, c.isRefusedByDuplicate(ctx, own.PeerURLs, err):
 			c.Fail(fmt.Errorf("another process runs as member %s at %s: one of the two data directories, --data-dir %q and that of the other "+
 				"process, is a copy of the other; a member must run only once. Use the directory that was in use last, and delete the other. To have one more "+
-				"member, add it with `etcdctl member add` and start it with an empty directory", identity.Hex(c.ID), at, c.Dir.Root))
+				"member, add it with `etcdctl member add` and start it with an empty directory",
+				identity.Hex(c.Self.ID), at, c.Notes.Dir.Root))
 			return
-		case !warned && !c.Joins:
+		case !warned && !c.Self.Config.Joins():
 			warned = true
-			c.Logger.Warn("the other members send messages for this member to peer URLs at which it cannot be reached: after a move, correct "+
-				"the URLs with `etcdctl member update`", zap.String("local-member-id", identity.Hex(c.ID)), zap.String("known-peer-urls", at),
-				zap.Strings("initial-advertise-peer-urls", c.PeerURLs), zap.Error(err))
+			c.Self.Logger.Warn("the other members send messages for this member to peer URLs at which it cannot be "+
+				"reached: after a move, correct the URLs with `etcdctl member "+
+				"update`", zap.String("local-member-id", identity.Hex(c.Self.ID)),
+				zap.String("known-peer-urls", at),
+				zap.Strings("initial-advertise-peer-urls", c.Self.Config.PeerURLs()), zap.Error(err))
 		}
 	}
 }
@@ -54,9 +57,9 @@ func (c *Checker) FindDuplicate(ctx context.Context) {
 // listedURLs returns this member's peer URLs according to the other members. They differ from the known ones if the second process has started
 // first, and has changed them.
 func (c *Checker) listedURLs(ctx context.Context, known []string) []string {
-	for _, peer := range c.Cluster.Members() {
+	for _, peer := range c.Self.Cluster.Members() {
 		for _, m := range c.askMembers(ctx, peer.ID).GetMembers() {
-			if m.ID == c.ID && !identity.Match(m.PeerURLs, known) {
+			if m.ID == c.Self.ID && !identity.Match(m.PeerURLs, known) {
 				return m.PeerURLs
 			}
 		}
@@ -68,22 +71,23 @@ func (c *Checker) listedURLs(ctx context.Context, known []string) []string {
 // takes this machine for a stranger.
 func (c *Checker) isRefusedByDuplicate(ctx context.Context, urls []string, err error) bool {
 	return strings.Contains(err.Error(), phrases.UnknownCaller) && slices.ContainsFunc(urls, func(u string) bool {
-		ctx, cancel := c.Transport.WithTimeout(ctx, peers.ReachTimeout, u)
+		ctx, cancel := c.Self.Transport.WithTimeout(ctx, peers.ReachTimeout, u)
 		defer cancel()
-		callee, err := c.Transport.CallBack(ctx, u, nil)
-		return err == nil && callee.ID == c.ID && !callee.IsSelf
+		callee, err := c.Self.Transport.CallBack(ctx, u, nil)
+		return err == nil && callee.ID == c.Self.ID && !callee.IsSelf
 	})
 }
 
 // callItself returns nil if a process answers as this member at one of the URLs. This may be the current process.
 func (c *Checker) callItself(ctx context.Context, urls []string) error {
-	conn, err := c.Transport.DialURLs(urls)
+	conn, err := c.Self.Transport.DialURLs(urls)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	ctx, cancel := c.Transport.WithTimeout(ctx, peers.ReachTimeout, urls...)
+	ctx, cancel := c.Self.Transport.WithTimeout(ctx, peers.ReachTimeout, urls...)
 	defer cancel()
-	_, err = peerpb.NewPeerClient(conn).SnapshotOffset(ctx, &peerpb.SnapshotHeader{Hello: c.Transport.Hello(c.ID)})
+	_, err = peerpb.NewPeerClient(conn).SnapshotOffset(ctx,
+		&peerpb.SnapshotHeader{Hello: c.Self.Transport.Hello(c.Self.ID)})
 	return err
 }

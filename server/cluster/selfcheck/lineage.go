@@ -38,7 +38,7 @@ func (c *Checker) LearnLineage(ctx context.Context, keep func(lineage uint64) er
 				c.lineage.Store(lineage)
 				return
 			}
-			c.Logger.Warn("failed to store the lineage of the cluster; retrying", zap.Error(err))
+			c.Self.Logger.Warn("failed to store the lineage of the cluster; retrying", zap.Error(err))
 		}
 		if routine.Sleep(ctx, pause) != nil {
 			return
@@ -50,26 +50,26 @@ func (c *Checker) LearnLineage(ctx context.Context, keep func(lineage uint64) er
 // founded. The result is 0 if this is uncertain, because too few voters answer, or a member runs a program without lineages.
 func (c *Checker) askLineage(ctx context.Context) uint64 {
 	without, isMixed := 0, false
-	for _, m := range c.Cluster.Members() {
+	for _, m := range c.Self.Cluster.Members() {
 		resp := c.askMembers(ctx, m.ID)
 		switch {
 		case resp.GetLineage() != 0:
 			return resp.GetLineage()
 		case resp != nil && resp.Lineage == nil:
 			isMixed = true
-		case !m.IsLearner && (resp != nil || m.ID == c.ID):
+		case !m.IsLearner && (resp != nil || m.ID == c.Self.ID):
 			without++
 		}
 	}
 	if isMixed || without <= len(c.voterIDs())/2 {
 		return 0
 	}
-	return c.ClusterID
+	return c.Self.ClusterID
 }
 
 // askMembers returns the membership according to a peer, or nil if the peer does not answer or does not accept this member's streams.
 func (c *Checker) askMembers(ctx context.Context, peer uint64) *peerpb.MembersResponse {
-	conn, err := c.Transport.Conn(peer)
+	conn, err := c.Self.Transport.Conn(peer)
 	if err != nil || !c.isActive(peer) {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (c *Checker) OtherLineage(from uint64) { c.sighted.Store(&sighting{from, ti
 // Rival returns an error while this member meets another cluster with the same ID.
 func (c *Checker) Rival() error {
 	rival := uint64(0)
-	if last := c.sighted.Load(); last != nil && time.Since(last.at) < rivalMemory+c.ElectionTimeout {
+	if last := c.sighted.Load(); last != nil && time.Since(last.at) < rivalMemory+c.Self.Config.ElectionTimeout {
 		rival = last.from
 	}
 	if peers := c.ofOtherLineage(); len(peers) > 0 {
@@ -108,5 +108,5 @@ func (c *Checker) Rival() error {
 // ofOtherLineage returns the peers at whose addresses another lineage answers.
 func (c *Checker) ofOtherLineage() []uint64 {
 	peers := c.refusals.peers(saysOtherLineage)
-	return slices.DeleteFunc(peers, func(peer uint64) bool { return !c.Transport.MeetsStranger(peer) })
+	return slices.DeleteFunc(peers, func(peer uint64) bool { return !c.Self.Transport.MeetsStranger(peer) })
 }

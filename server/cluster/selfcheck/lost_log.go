@@ -74,7 +74,7 @@ func (c *Checker) LogReaches() raftnode.Position { return c.log.reaches() }
 // Known returns the position that a member's log has reached according to the state that this member has applied. It is zero if there is
 // none.
 func (c *Checker) Known(id uint64) raftnode.Position {
-	m, _ := c.Cluster.Member(id)
+	m, _ := c.Self.Cluster.Member(id)
 	if m.LogTerm == 0 && len(m.ClientURLs) > 0 && !m.IsLearner {
 		return publishedByOthers
 	}
@@ -87,7 +87,7 @@ func (c *Checker) Known(id uint64) raftnode.Position {
 func (c *Checker) Recognize(known raftnode.Position) error {
 	reaches := c.log.reaches()
 	if known.Compare(reaches) <= 0 {
-		if c.IsReady() { // the applied member list is current only if the member is ready
+		if c.isReady() { // the applied member list is current only if the member is ready
 			c.moved.Do(c.adviseUpdate)
 		}
 		return nil
@@ -96,14 +96,14 @@ func (c *Checker) Recognize(known raftnode.Position) error {
 		return nil // the log is empty because this member was stopped during its first state transfer
 	}
 	// A restore gives up that log on purpose, unless the operator has also asked for a rebuild; see restored.go.
-	if c.isJustRestored() && (c.Joins || !c.RebuildFromPeers) {
+	if c.isJustRestored() && (c.Self.Config.Joins() || !c.Self.Config.RebuildFromPeers) {
 		c.outrun.Store(true)
 		c.holdUntilSurvey()
 		return errOutrun
 	}
 	return c.LoseLog(fmt.Sprintf("member %s has lost log entries that it had acknowledged: its log %s ends at index %d of term %d, but "+
 		"according to the other members it had reached at least index %d of term %d. The directory was emptied, or is an old copy",
-		identity.Hex(c.ID), c.Dir.WAL, reaches.Index, reaches.Term, known.Index, known.Term))
+		identity.Hex(c.Self.ID), c.Notes.Dir.WAL, reaches.Index, reaches.Term, known.Index, known.Term))
 }
 
 // LoseLog stops a member whose log has lost acknowledged entries, and returns the error. With --rebuild-from-peers, the member fails
@@ -111,8 +111,8 @@ func (c *Checker) Recognize(known raftnode.Position) error {
 func (c *Checker) LoseLog(reason string) error {
 	err := &LostLogError{Reason: reason}
 	c.lost.Do(func() {
-		c.Note(boot.Note{Reason: err.Reason, Readmit: c.ID, Cluster: c.ClusterID})
-		if c.RebuildFromPeers {
+		c.Notes.Leave(boot.Note{Reason: err.Reason, Readmit: c.Self.ID, Cluster: c.Self.ClusterID})
+		if c.Self.Config.RebuildFromPeers {
 			c.Fail(fmt.Errorf("%s: %w", err.Reason, ErrStartAgain))
 			return
 		}

@@ -57,18 +57,19 @@ func saysOtherCluster(reason error) bool {
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
 // the address of the peer. No refusal stops a new member that replays the log: it knows former members, whose addresses may be in use again.
 func (c *Checker) Refused(peer uint64, err error) {
-	if c.Joins && refusal.OfStream(err) == refusal.OtherMember {
+	if c.Self.Config.Joins() && refusal.OfStream(err) == refusal.OtherMember {
 		return
 	}
 	c.refusals.note(peer, err)
 	isEmpty := c.log.reaches().Compare(publishedByOthers) < 0 && !c.HasData
 	switch {
-	case isEmpty && (saysRemoved(err) || !c.Joins && saysOtherLineage(err)):
+	case isEmpty && (saysRemoved(err) || !c.Self.Config.Joins() && saysOtherLineage(err)):
 		// The log is empty, so this member has computed its ID from the flags. The cluster has removed this ID. Either an operator has
 		// removed the member, or the member had lost its log and was readmitted under a new ID. Treat both cases as a lost log.
 		// The same holds if a forced member has left this ID behind. Otherwise, emptied members could form an empty cluster beside it.
 		_ = c.LoseLog(fmt.Sprintf("member %s was removed from its cluster, and --data-dir %q was emptied (if you removed it on "+
-			"purpose, add it again with `etcdctl member add` and start it with --initial-cluster-state=existing)", identity.Hex(c.ID), c.Dir.Root))
+			"purpose, add it again with `etcdctl member add` and start it with --initial-cluster-state=existing)",
+			identity.Hex(c.Self.ID), c.Notes.Dir.Root))
 		return
 	case saysRemoved(err):
 		c.SuspectRemoval()
@@ -79,11 +80,13 @@ func (c *Checker) Refused(peer uint64, err error) {
 	case c.refusals.removed.Load():
 		return
 	}
-	c.Logger.Warn("a peer refuses this member", zap.String("peer", identity.Hex(peer)), zap.Strings("peer-urls", c.peerURLsOf(peer)),
-		zap.String("data-dir", c.Dir.Root), zap.String("local-cluster-id", identity.Hex(c.ClusterID)), zap.String("local-member-id", identity.Hex(c.ID)), zap.Error(err))
-	_, listed := c.Cluster.Member(c.ID)
+	c.Self.Logger.Warn("a peer refuses this member", zap.String("peer", identity.Hex(peer)),
+		zap.Strings("peer-urls", c.peerURLsOf(peer)),
+		zap.String("data-dir", c.Notes.Dir.Root), zap.String("local-cluster-id", identity.Hex(c.Self.ClusterID)),
+		zap.String("local-member-id", identity.Hex(c.Self.ID)), zap.Error(err))
+	_, listed := c.Self.Cluster.Member(c.Self.ID)
 	replays := !listed && !c.Founds
-	if c.IsReady() || replays {
+	if c.isReady() || replays {
 		return
 	}
 	voters, refusing := c.voterIDs(), c.refusals.peers(func(err error) bool { return isEmpty || !saysOtherLineage(err) })
@@ -97,17 +100,17 @@ func (c *Checker) Refused(peer uint64, err error) {
 		return
 	}
 	stranger := c.strangerError(peer, err)
-	if !c.Joins && len(c.refusals.peers(saysOtherCluster)) > 0 {
-		c.Logger.Error("this member waits, because another cluster runs at the addresses of its peers. If you are "+
-			"restoring or replacing all members, continue with the next one", zap.NamedError("otherwise", stranger))
+	if !c.Self.Config.Joins() && len(c.refusals.peers(saysOtherCluster)) > 0 {
+		c.Self.Logger.Error("this member waits, because another cluster runs at the addresses of its peers. If you "+
+			"are restoring or replacing all members, continue with the next one", zap.NamedError("otherwise", stranger))
 		return
 	}
-	if c.Joins {
+	if c.Self.Config.Joins() {
 		if !isEmpty {
 			return // the addresses now belong to another cluster, and this member looks for its own one
 		}
 		// This member has founded a cluster, but the others have then founded another one without it. Its log never had a leader.
-		c.Note(boot.Note{Reason: stranger.Error(), Rejoin: true})
+		c.Notes.Leave(boot.Note{Reason: stranger.Error(), Rejoin: true})
 		stranger = fmt.Errorf("%w: %w", stranger, ErrStartAgain)
 	}
 	c.Fail(stranger)
@@ -119,20 +122,21 @@ func (c *Checker) strangerError(peer uint64, err error) error {
 	at := strings.Join(c.peerURLsOf(peer), ",")
 	if saysOtherLineage(err) {
 		return fmt.Errorf("peer %s at %s refuses this member: %w. If the cluster of that peer is the right one, move --data-dir %q away, and add "+
-			"this member to it again. Otherwise, stop the members of that cluster", identity.Hex(peer), at, err, c.Dir.Root)
+			"this member to it again. Otherwise, stop the members of that cluster", identity.Hex(peer), at, err,
+			c.Notes.Dir.Root)
 	}
 	if !c.Restarted {
 		return fmt.Errorf("peer %s at %s refuses this new member: %w; --initial-cluster and --initial-cluster-token must "+
 			"be the same on all members of a new cluster, and --initial-cluster-state=existing is for joining one that "+
-			"runs. Remove --data-dir %q before the next attempt", identity.Hex(peer), at, err, c.Dir.Root)
+			"runs. Remove --data-dir %q before the next attempt", identity.Hex(peer), at, err, c.Notes.Dir.Root)
 	}
 	return fmt.Errorf("peer %s at %s refuses this member: %w; --data-dir %q belongs to member %s of cluster %s: start it "+
 		"where that cluster is, or move the directory away to join the one at this address as a new member",
-		identity.Hex(peer), at, err, c.Dir.Root, identity.Hex(c.ID), identity.Hex(c.ClusterID))
+		identity.Hex(peer), at, err, c.Notes.Dir.Root, identity.Hex(c.Self.ID), identity.Hex(c.Self.ClusterID))
 }
 
 func (c *Checker) peerURLsOf(id uint64) []string {
-	if m, found := c.Cluster.Member(id); found {
+	if m, found := c.Self.Cluster.Member(id); found {
 		return m.PeerURLs
 	}
 	for _, m := range c.Contacts {
@@ -145,4 +149,4 @@ func (c *Checker) peerURLsOf(id uint64) []string {
 
 // voterIDs returns the IDs of the voters according to the state that this member has applied. The result is empty on a new member that has
 // not applied any entry yet.
-func (c *Checker) voterIDs() []uint64 { return c.Cluster.ConfState().Voters }
+func (c *Checker) voterIDs() []uint64 { return c.Self.Cluster.ConfState().Voters }

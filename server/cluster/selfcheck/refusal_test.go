@@ -3,8 +3,6 @@ package selfcheck
 import (
 	"testing"
 
-	"go.uber.org/zap"
-
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/etcdpeer"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
@@ -16,10 +14,9 @@ func TestFormerMemberRefuses(t *testing.T) {
 	c := clusterOf(t, membership.Member{ID: 1}, membership.Member{ID: 2})
 	for _, reason := range []error{transport.ErrMemberMismatch, etcdpeer.ErrRefused} {
 		checker := New(Config{
-			ID: 3, Cluster: c, LogEnd: raftnode.Position{Term: 2, Index: 9}, Logger: zap.NewNop(),
-			IsReady: func() bool { return false }, Fail: func(err error) { t.Errorf("the member stops: %v", err) },
+			Self: selfIn(c, 3), LogEnd: raftnode.Position{Term: 2, Index: 9},
+			Fail: func(err error) { t.Errorf("the member stops: %v", err) },
 		})
-		checker.Transport = &transport.Transport{}
 		checker.Refused(2, reason)
 	}
 }

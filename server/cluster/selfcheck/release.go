@@ -74,7 +74,7 @@ func (c *Checker) Greeted(peer uint64, release string) {
 		delete(outdated, peer)
 		if release != "" && membership.OlderVersion(release, c.PreviousRelease) {
 			outdated[peer] = release
-			c.Logger.Error("a peer runs an outdated release; upgrade it",
+			c.Self.Logger.Error("a peer runs an outdated release; upgrade it",
 				zap.String("peer", c.nameOf(peer)), zap.String("release", release),
 				zap.String("oldest-supported-release", c.PreviousRelease))
 		}
@@ -99,7 +99,7 @@ func (c *Checker) takeStanceLocked() {
 		r.mu.due = due
 		r.mu.dueSince = time.Now()
 	}
-	stopsAtOnce := r.mu.due == stopping && isCertain && !c.IsReady() && !r.tolerates.Load()
+	stopsAtOnce := r.mu.due == stopping && isCertain && !c.isReady() && !r.tolerates.Load()
 	if !stopsAtOnce && time.Since(r.mu.dueSince) < stancePatience {
 		return
 	}
@@ -109,11 +109,11 @@ func (c *Checker) takeStanceLocked() {
 			c.describeOutdated()))
 	case tolerating:
 		if !r.tolerates.Swap(true) {
-			c.Logger.Error("admitted outdated peers, because there is no quorum without them; upgrade them")
+			c.Self.Logger.Error("admitted outdated peers, because there is no quorum without them; upgrade them")
 		}
 	case excluding:
 		if r.tolerates.Swap(false) {
-			c.Logger.Info("excluded outdated peers again, because there is a quorum without them")
+			c.Self.Logger.Info("excluded outdated peers again, because there is a quorum without them")
 		}
 	}
 }
@@ -122,12 +122,12 @@ func (c *Checker) dueStanceLocked(voters []uint64) stance {
 	current, outdated := 0, 0
 	for _, id := range voters {
 		hello, hasGreeted := c.releases.mu.greetings[id]
-		_, isEtcd := c.Transport.EtcdVersion(id)
-		since := c.Transport.ActiveSince(id)
+		_, isEtcd := c.Self.Transport.EtcdVersion(id)
+		since := c.Self.Transport.ActiveSince(id)
 		switch {
-		case id == c.ID, isEtcd:
+		case id == c.Self.ID, isEtcd:
 			current++
-		case !hasGreeted, since.IsZero(), c.Transport.LogStalled(id):
+		case !hasGreeted, since.IsZero(), c.Self.Transport.LogStalled(id):
 		case (*c.releases.outdated.Load())[id] == "":
 			current++
 		case !hello.at.Before(since): // otherwise, the peer may have been upgraded since its hello
@@ -146,7 +146,7 @@ func (c *Checker) dueStanceLocked(voters []uint64) stance {
 // knownVoters returns the IDs of the voters, or none if they are unknown. A new member that replays the log ignores the
 // members before its own addition.
 func (c *Checker) knownVoters() (ids []uint64) {
-	if _, listed := c.Cluster.Member(c.ID); listed {
+	if _, listed := c.Self.Cluster.Member(c.Self.ID); listed {
 		return c.voterIDs()
 	}
 	for _, m := range c.Contacts {
@@ -164,7 +164,7 @@ func (c *Checker) Excludes(peer uint64) error {
 		return nil
 	}
 	return fmt.Errorf("member %s runs Upkeep %s, but member %s needs %s or later",
-		identity.Hex(peer), release, identity.Hex(c.ID), c.PreviousRelease)
+		identity.Hex(peer), release, identity.Hex(c.Self.ID), c.PreviousRelease)
 }
 
 // Outdated describes the running peers that have an outdated release, with the remedy. It returns "" if there are none.
@@ -182,7 +182,7 @@ func (c *Checker) Outdated() string {
 func (c *Checker) describeOutdated() string {
 	var peers []string
 	for id, release := range *c.releases.outdated.Load() {
-		if _, isEtcd := c.Transport.EtcdVersion(id); !isEtcd && c.isActive(id) {
+		if _, isEtcd := c.Self.Transport.EtcdVersion(id); !isEtcd && c.isActive(id) {
 			peers = append(peers, fmt.Sprintf("%s runs Upkeep %s", c.nameOf(id), release))
 		}
 	}
@@ -191,10 +191,10 @@ func (c *Checker) describeOutdated() string {
 	}
 	slices.Sort(peers)
 	return fmt.Sprintf("%s, but the release of %s works only beside %s or later",
-		english.WordSeries(peers, "and"), c.nameOf(c.ID), c.PreviousRelease)
+		english.WordSeries(peers, "and"), c.nameOf(c.Self.ID), c.PreviousRelease)
 }
 
 func (c *Checker) nameOf(id uint64) string {
-	m, _ := c.Cluster.Member(id)
+	m, _ := c.Self.Cluster.Member(id)
 	return cmp.Or(m.Name, "member "+identity.Hex(id))
 }

@@ -49,9 +49,10 @@ func (c *Checker) WatchRemoval(ctx context.Context, inquire func(context.Context
 				return
 			}
 			if round == 2 {
-				c.Logger.Warn("a peer says that this member was removed, but no majority confirms it, so this member continues. If the other "+
-					"members are gone for good, move its data directory away, and add it as a new member",
-					zap.String("peer", identity.Hex(accusers[0].ID)), zap.String("data-dir", c.Dir.Root))
+				c.Self.Logger.Warn("a peer says that this member was removed, but no majority confirms it, so this "+
+					"member continues. If the other members are gone for good, move its data directory away, and "+
+					"add it as a new member",
+					zap.String("peer", identity.Hex(accusers[0].ID)), zap.String("data-dir", c.Notes.Dir.Root))
 			}
 			if routine.Sleep(ctx, inquiryInterval) != nil {
 				return
@@ -64,7 +65,8 @@ func (c *Checker) WatchRemoval(ctx context.Context, inquire func(context.Context
 // member's streams. Such a refusal does not show who has sent it, so it counts only if nobody has answered at the address of the peer.
 func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness) {
 	add := func(w joining.Witness) {
-		if w.ID != c.ID && !slices.ContainsFunc(found, func(other joining.Witness) bool { return other.ID == w.ID }) {
+		isSame := func(other joining.Witness) bool { return other.ID == w.ID }
+		if w.ID != c.Self.ID && !slices.ContainsFunc(found, isSame) {
 			found = append(found, w)
 		}
 	}
@@ -107,7 +109,7 @@ func (c *Checker) goneOver(witnesses []joining.Witness) (voters []uint64) {
 // judge decides whether this member stops because it was removed. left means that it must not join again by itself. waited says whether the known
 // voters have had time to accept this member.
 func (c *Checker) judge(accusers []joining.Witness, waited bool) (removed, left bool) {
-	others := slices.DeleteFunc(c.voterIDs(), func(id uint64) bool { return id == c.ID })
+	others := slices.DeleteFunc(c.voterIDs(), func(id uint64) bool { return id == c.Self.ID })
 	confirming, byOperator, byCluster := 0, false, false
 	for _, w := range accusers {
 		if slices.Contains(others, w.ID) {
@@ -119,10 +121,10 @@ func (c *Checker) judge(accusers []joining.Witness, waited bool) (removed, left 
 	switch {
 	case isMajority && confirming > 1:
 		// An operator removes a stopped member to have it replaced, and its machine may join anew.
-		return true, byOperator && c.StaysOut && c.IsReady()
+		return true, byOperator && c.StaysOut && c.isReady()
 	case !isMajority && !(waited && c.successorsConfirm(accusers)):
 		return false, false
-	case byCluster || !c.Joins: // without --join, the member keeps its data in any case
+	case byCluster || !c.Self.Config.Joins(): // without --join, the member keeps its data in any case
 		return true, false
 	}
 	// If the known voters are only unreachable, they may return, and this member must then be there.
@@ -133,7 +135,7 @@ func (c *Checker) judge(accusers []joining.Witness, waited bool) (removed, left 
 func (c *Checker) successorsConfirm(accusers []joining.Witness) bool {
 	voters, reached := c.voterIDs(), 0
 	for _, id := range voters {
-		if id == c.ID || c.isActive(id) {
+		if id == c.Self.ID || c.isActive(id) {
 			reached++
 		}
 	}

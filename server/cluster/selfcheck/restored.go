@@ -41,8 +41,8 @@ func (c *Checker) settleRestore(s joining.Survey, outrun bool) bool {
 		return true
 	case s.Awaited:
 		reason = "this restored member starts for the first time, and its cluster has run without it"
-		c.Note(boot.Note{Reason: reason, Automatic: true})
-		change = func(r *lineage.Record) { r.Lineage = c.ClusterID }
+		c.Notes.Leave(boot.Note{Reason: reason, Automatic: true})
+		change = func(r *lineage.Record) { r.Lineage = c.Self.ClusterID }
 	default:
 		return false
 	}
@@ -65,18 +65,18 @@ func (c *Checker) CheckFounder(ctx context.Context) bool {
 // refetchFor stops this member, and returns true, if its log cannot lead to the data of a cluster with the given
 // lineage. The next start fetches the database of another member.
 func (c *Checker) refetchFor(learned uint64) bool {
-	if !c.HasFoundingEntries || learned == 0 || learned == c.ClusterID {
+	if !c.HasFoundingEntries || learned == 0 || learned == c.Self.ClusterID {
 		return false
 	}
 	const reason = "this member has started empty, but the other members were restored"
-	c.Note(boot.Note{Reason: reason, Automatic: true})
+	c.Notes.Leave(boot.Note{Reason: reason, Automatic: true})
 	c.startAgainWith(func(r *lineage.Record) { r.Lineage = learned }, reason)
 	return true
 }
 
 // startAgainWith changes the record, and stops the member.
 func (c *Checker) startAgainWith(change func(*lineage.Record), reason string) {
-	if err := c.ChangeRecord(change); err != nil {
+	if err := c.RecordFile.Change(change); err != nil {
 		c.Fail(fmt.Errorf("%s, but this cannot be stored: %w", reason, err))
 	} else {
 		c.Fail(startAgainError(reason))

@@ -67,7 +67,7 @@ func (c *Checker) holdUntilSurvey() {
 	defer c.hold.mu.Unlock()
 	if c.Restarted && !c.hold.mu.cleared { // a running majority has added a new member, and may need its vote
 		c.hold.mu.held = true
-		c.Transport.Mute(true)
+		c.Self.Transport.Mute(true)
 		routine.Signal(c.hold.suspected)
 	}
 }
@@ -85,14 +85,12 @@ func (c *Checker) Held() error {
 // AwaitClearance blocks until this member may serve clients. It returns false if ctx ends first.
 func (c *Checker) AwaitClearance(ctx context.Context) bool {
 	if c.Restarted {
-		c.Transport.AwaitNames(ctx)
+		c.Self.Transport.AwaitNames(ctx)
 		end := c.started.Add(attemptPatience)
-		if c.LookupDelay != nil {
-			end = end.Add(c.LookupDelay())
-		}
+		end = end.Add(c.Boot.LookupDelay())
 		attempts, cancel := context.WithDeadline(ctx, end)
 		defer cancel()
-		c.Transport.AwaitAttempts(attempts)
+		c.Self.Transport.AwaitAttempts(attempts)
 	}
 	for !c.tryClear() {
 		if routine.Await(ctx, c.hold.released) != nil {
@@ -118,7 +116,7 @@ func (c *Checker) setHold(reason error) bool {
 	}
 	c.hold.surveyed.Store(true)
 	c.hold.mu.held, c.hold.mu.reason = reason != nil, reason
-	c.Transport.Mute(reason != nil)
+	c.Self.Transport.Mute(reason != nil)
 	routine.Signal(c.hold.released)
 	return true
 }
@@ -129,7 +127,7 @@ func (c *Checker) WatchStart(ctx context.Context, survey func(context.Context) j
 	if routine.Await(ctx, c.hold.suspected) != nil {
 		return
 	}
-	v := vigil{Checker: c, stored: c.Successors(), running: map[string]bool{}}
+	v := successorWatch{Checker: c, stored: c.Successors(), running: map[string]bool{}}
 	for !c.isCleared() || len(c.Successors()) > 0 {
 		outrun := c.outrun.Load()
 		s := survey(ctx)
@@ -153,11 +151,11 @@ func (c *Checker) WatchStart(ctx context.Context, survey func(context.Context) j
 			v.report(reason)
 		case wasHeld && s.Writer != "":
 			// A new start also ends the watches and the reads of its clients, and the writes of an only voter.
-			c.Transport.Mute(true)
+			c.Self.Transport.Mute(true)
 			c.Fail(startAgainError("the forced cluster has returned, and this member waits beside it"))
 			return
 		}
-		if routine.Sleep(ctx, max(surveyInterval, c.ElectionTimeout)) != nil {
+		if routine.Sleep(ctx, max(surveyInterval, c.Self.Config.ElectionTimeout)) != nil {
 			return
 		}
 	}
@@ -169,8 +167,8 @@ func (c *Checker) isCleared() bool {
 	return c.hold.mu.cleared
 }
 
-// vigil is the state of WatchStart.
-type vigil struct {
+// successorWatch is the state of WatchStart.
+type successorWatch struct {
 	*Checker
 	stored lineage.Successors // the version on the disk
 	// running contains the URLs of successors that have taken writes since the start, and are not known to have
@@ -183,7 +181,7 @@ type vigil struct {
 }
 
 // reasonToHold returns the zero value if this member may take part in its cluster.
-func (v *vigil) reasonToHold(ctx context.Context, s joining.Survey) holdReason {
+func (v *successorWatch) reasonToHold(ctx context.Context, s joining.Survey) holdReason {
 	remembered := v.Successors()
 	if s.Writer != "" {
 		for u := range s.Successors {
@@ -193,7 +191,7 @@ func (v *vigil) reasonToHold(ctx context.Context, s joining.Survey) holdReason {
 		return v.besideWriter(s)
 	}
 	for _, u := range slices.Sorted(maps.Keys(v.running)) {
-		if remembered[u] == 0 || slices.Contains(s.Answered, u) || v.Transport.IsClosed(ctx, u) {
+		if remembered[u] == 0 || slices.Contains(s.Answered, u) || v.Self.Transport.IsClosed(ctx, u) {
 			delete(v.running, u)
 		}
 	}
@@ -217,7 +215,7 @@ func (v *vigil) reasonToHold(ctx context.Context, s joining.Survey) holdReason {
 }
 
 // remember stores the successors in a survey, and forgets the obsolete ones.
-func (v *vigil) remember(s joining.Survey) {
+func (v *successorWatch) remember(s joining.Survey) {
 	next := lineage.Successors{}
 	maps.Copy(next, v.Successors())
 	maps.DeleteFunc(next, func(u string, _ uint64) bool { return slices.Contains(s.Obsolete, u) })
@@ -226,8 +224,8 @@ func (v *vigil) remember(s joining.Survey) {
 	if maps.Equal(next, v.stored) {
 		return
 	}
-	if err := v.ChangeRecord(func(r *lineage.Record) { r.Successors = next }); err != nil {
-		v.Logger.Warn("failed to store the members of the forced cluster", zap.Error(err))
+	if err := v.RecordFile.Change(func(r *lineage.Record) { r.Successors = next }); err != nil {
+		v.Self.Logger.Warn("failed to store the members of the forced cluster", zap.Error(err))
 		return
 	}
 	v.stored = next

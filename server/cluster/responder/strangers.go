@@ -1,4 +1,4 @@
-package joining
+package responder
 
 import (
 	"context"
@@ -18,8 +18,9 @@ import (
 func (m *Responder) CallStrangers(ctx context.Context) {
 	last := map[string]*peerpb.JoiningAnswer{} // of the strangers
 	quiet := map[string]time.Time{}            // the time of the last call, by URL
-	for routine.Sleep(ctx, m.Settings.ElectionTimeout/2) == nil {
-		follows := m.HasLeader() && !m.IsLeader() && m.Settings.JoinStatefulSet == "" // a pod is not ready while it has a Competitor
+	for routine.Sleep(ctx, m.Self.Config.ElectionTimeout/2) == nil {
+		// A pod is not ready while it has a Competitor.
+		follows := m.hasLeader() && !m.Self.Node.IsLeader() && m.Self.Config.JoinStatefulSet == ""
 		strangers := m.strangers()
 		maps.DeleteFunc(last, func(u string, _ *peerpb.JoiningAnswer) bool { return !slices.Contains(strangers, u) })
 		maps.DeleteFunc(quiet, func(_ string, at time.Time) bool { return time.Since(at) > checkInterval })
@@ -30,7 +31,8 @@ func (m *Responder) CallStrangers(ctx context.Context) {
 		}), false, answers)
 		for u, a := range answers {
 			quiet[u] = time.Now()
-			if a != nil || m.Settings.JoinStatefulSet == "" { // a pod that restarts keeps its data, and is still a rival
+			// A pod that restarts keeps its data, and is still a rival.
+			if a != nil || m.Self.Config.JoinStatefulSet == "" {
 				last[u] = a
 			}
 		}
@@ -42,15 +44,15 @@ func (m *Responder) CallStrangers(ctx context.Context) {
 // somebody else answers, and the members that this one has left behind. It leaves out this member and those that it
 // reaches.
 func (m *Responder) strangers() (urls []string) {
-	machines, _ := m.Settings.Machines() // none if the list cannot be read
-	reached := slices.DeleteFunc(m.Cluster.Members(), func(one membership.Member) bool {
-		return one.ID != m.ID && m.Transport.ActiveSince(one.ID).IsZero()
+	machines, _ := m.Self.Config.Machines() // none if the list cannot be read
+	reached := slices.DeleteFunc(m.Self.Cluster.Members(), func(one membership.Member) bool {
+		return one.ID != m.Self.ID && m.Self.Transport.ActiveSince(one.ID).IsZero()
 	})
 	for _, machine := range machines {
 		urls = append(urls, m.urlOf(machine))
 	}
-	for _, one := range m.Cluster.Members() {
-		if m.Transport.MeetsStranger(one.ID) {
+	for _, one := range m.Self.Cluster.Members() {
+		if m.Self.Transport.MeetsStranger(one.ID) {
 			urls = append(urls, one.PeerURLs...)
 		}
 	}
@@ -60,14 +62,14 @@ func (m *Responder) strangers() (urls []string) {
 
 // isInJoin reports whether --join contains a URL.
 func (m *Responder) isInJoin(u string) bool {
-	machines, _ := m.Settings.Machines() // none if the list cannot be read
+	machines, _ := m.Self.Config.Machines() // none if the list cannot be read
 	return slices.ContainsFunc(machines, func(machine string) bool { return m.urlOf(machine) == u })
 }
 
 // peerAt returns the other member that has a URL.
 func (m *Responder) peerAt(u string) (peer membership.Member, found bool) {
-	for _, one := range m.Cluster.Members() {
-		if one.ID != m.ID && !slices.Contains(m.Gone, one.ID) && slices.Contains(one.PeerURLs, u) {
+	for _, one := range m.Self.Cluster.Members() {
+		if one.ID != m.Self.ID && !slices.Contains(m.Gone, one.ID) && slices.Contains(one.PeerURLs, u) {
 			return one, true
 		}
 	}
@@ -79,7 +81,7 @@ func overlap(a, b []string) bool {
 }
 
 // isListed reports whether the member list contains a URL. The transport then calls it often enough.
-func (m *Responder) isListed(u string) bool { return hasURL(m.Cluster.Members(), u) }
+func (m *Responder) isListed(u string) bool { return hasURL(m.Self.Cluster.Members(), u) }
 
 func hasURL(members []membership.Member, u string) bool {
 	return slices.ContainsFunc(members, func(one membership.Member) bool { return slices.Contains(one.PeerURLs, u) })

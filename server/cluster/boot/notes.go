@@ -1,4 +1,4 @@
-package lifetime
+package boot
 
 import (
 	"errors"
@@ -8,18 +8,17 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/vfs"
-	"github.com/upkeep-kv/upkeep/server/cluster/boot"
 )
 
-// Notes writes and removes the note that one run of the member leaves for the next start. See boot.Note.
+// Notes writes and removes the note that one run of the member leaves for the next start. See Note.
 type Notes struct {
-	Dir    boot.Dir
+	Dir    Dir
 	Files  vfs.FS
 	Logger *zap.Logger
 }
 
 // Leave writes a note for the next start before the member stops.
-func (n Notes) Leave(note boot.Note) {
+func (n Notes) Leave(note Note) {
 	if failed := n.Dir.WriteNote(n.Files, note); failed != nil {
 		n.Logger.Error("failed to write a note for the next start", zap.Error(failed))
 	}

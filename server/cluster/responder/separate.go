@@ -1,4 +1,4 @@
-package joining
+package responder
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func (m *Responder) FindSeparate(ctx context.Context) {
 			return false
 		}
 		// The address may have been given to an unrelated machine.
-		if m.Settings.Joins() {
+		if m.Self.Config.Joins() {
 			return slices.Equal(other.List, own.List)
 		}
 		return other.Name == names[u]
@@ -59,37 +59,37 @@ func (m *Responder) FindSeparate(ctx context.Context) {
 		"%s, which serves another cluster. That member %s, and this one %s. If that is intended, correct --join or "+
 		"--initial-cluster. Otherwise, %s", urls[at], history(answers[urls[at]].From), history(own), rivalRemedy)
 	if m.separate.Swap(&err) == nil {
-		m.Logger.Error("there are two clusters", zap.Error(err))
+		m.Self.Logger.Error("there are two clusters", zap.Error(err))
 	}
 }
 
 // WatchSeparate repeats FindSeparate until ctx ends, or until the cluster gets a second member.
 func (m *Responder) WatchSeparate(ctx context.Context) {
 	defer m.separate.Store(nil)
-	hasList := m.Settings.Joins() || len(m.Settings.InitialCluster) > 1
-	for hasList && m.wasAlwaysAlone() && routine.Sleep(ctx, m.Settings.ElectionTimeout) == nil {
+	hasList := m.Self.Config.Joins() || len(m.Self.Config.InitialCluster) > 1
+	for hasList && m.wasAlwaysAlone() && routine.Sleep(ctx, m.Self.Config.ElectionTimeout) == nil {
 		m.FindSeparate(ctx)
 	}
 }
 
 func (m *Responder) wasAlwaysAlone() bool {
-	return len(m.Cluster.Members()) == 1 && len(m.Cluster.Removed()) == 0 && len(m.Record.Ancestors) == 0
+	return len(m.Self.Cluster.Members()) == 1 && len(m.Self.Cluster.Removed()) == 0 && len(m.Record.Ancestors) == 0
 }
 
 // isOwnFlag reports whether the flags advertise a URL for this member.
-func (m *Responder) isOwnFlag(u string) bool { return slices.Contains(m.Settings.PeerURLs(), u) }
+func (m *Responder) isOwnFlag(u string) bool { return slices.Contains(m.Self.Config.PeerURLs(), u) }
 
 // namedMachines returns the URLs in --join or --initial-cluster, with the names that the latter gives them. It returns
 // none if the flag names only one machine.
 func (m *Responder) namedMachines() map[string]string {
 	names := map[string]string{}
-	if m.Settings.Joins() {
-		machines, _ := m.Settings.Machines() // none if the list cannot be read
+	if m.Self.Config.Joins() {
+		machines, _ := m.Self.Config.Machines() // none if the list cannot be read
 		for _, machine := range machines {
 			names[m.urlOf(machine)] = ""
 		}
 	} else {
-		for _, one := range m.Settings.InitialCluster {
+		for _, one := range m.Self.Config.InitialCluster {
 			names[one.PeerURLs[0]] = one.Name
 		}
 	}

@@ -1,4 +1,4 @@
-package joining
+package responder
 
 import (
 	"cmp"
@@ -32,7 +32,7 @@ func (m *Responder) rivalLocked() error {
 
 // isRecent reports whether a caller may still be running, although it has not called again.
 func (m *Responder) isRecent(call time.Time) bool {
-	return time.Since(call) < checkInterval+2*reachTimeout+m.Settings.ElectionTimeout
+	return time.Since(call) < checkInterval+2*reachTimeout+m.Self.Config.ElectionTimeout
 }
 
 // Competitor is Rival, but only for a cluster that may serve clients at an address that no member of this one has.
@@ -52,8 +52,8 @@ func (m *Responder) noteCaller(ctx context.Context, host string, from *peerpb.Jo
 		return
 	}
 	rival := m.describeRival(from.PeerUrls[0], from)
-	list, _ := m.Settings.Machines() // none if the list cannot be read
-	mayServe := from.ClusterId != m.ClusterID || from.HasLeader
+	list, _ := m.Self.Config.Machines() // none if the list cannot be read
+	mayServe := from.ClusterId != m.Self.ClusterID || from.HasLeader
 	competes := mayServe && overlap(list, from.List) && !m.isListed(from.PeerUrls[0]) &&
 		m.Guard.CheckPeer(ctx, host) == nil
 	m.mu.Lock()
@@ -70,8 +70,9 @@ func (m *Responder) findRival(answers map[string]*peerpb.JoiningAnswer) {
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[u]; {
 		case a.GetFrom().GetClusterId() == 0 || m.isSameCluster(a):
-		case a.From.ClusterId != m.ClusterID && !m.isListed(u) && !m.isInJoin(u): // a former address is in use again
-		case a.From.ClusterId == m.ClusterID && !a.From.HasLeader:
+		case a.From.ClusterId != m.Self.ClusterID && !m.isListed(u) && !m.isInJoin(u):
+			// A former address is in use again.
+		case a.From.ClusterId == m.Self.ClusterID && !a.From.HasLeader:
 			rival = cmp.Or(rival, m.describeRival(u, a.From))
 		default:
 			if rival = m.describeRival(u, a.From); !m.isListed(u) && m.isInJoin(u) {
@@ -87,7 +88,7 @@ func (m *Responder) findRival(answers map[string]*peerpb.JoiningAnswer) {
 
 func (m *Responder) logRivalLocked(rival error) {
 	if rival != nil && m.rivalLocked() == nil {
-		m.Logger.Error("there are two clusters", zap.Error(rival))
+		m.Self.Logger.Error("there are two clusters", zap.Error(rival))
 	}
 }
 
@@ -99,7 +100,7 @@ func (m *Responder) describeRival(url string, other *peerpb.JoiningMachine) erro
 	own := m.describe()
 	sides := fmt.Sprintf("That member %s, and this one %s", history(other), history(own))
 	switch {
-	case other.ClusterId != m.ClusterID:
+	case other.ClusterId != m.Self.ClusterID:
 		return fmt.Errorf("%s shares machines with this cluster, but has the data of cluster %s. %s. If that is "+
 			"intended, correct --join and the member lists. Otherwise, %s",
 			url, identity.Hex(other.ClusterId), sides, rivalRemedy)

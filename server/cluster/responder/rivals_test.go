@@ -1,20 +1,16 @@
-package joining
+package responder
 
 import (
 	"context"
-	"net"
+	"net/netip"
 	"sync"
 	"testing"
 
-	"go.uber.org/zap"
-
-	"github.com/upkeep-kv/upkeep/internal/vfs"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/raftnode"
-	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/cluster/perimeter"
+	"github.com/upkeep-kv/upkeep/server/cluster/selfcheck"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/state/membership"
+	"github.com/upkeep-kv/upkeep/tests/support/lone"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -27,26 +23,16 @@ func TestOnlyOwnMachinesCompete(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			cluster, yes := membership.New(1, 0), func() bool { return true }
-			offline, err := transport.New(transport.Config{
-				FS: vfs.OS{}, SnapDir: t.TempDir(),
-				Dial: func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(offline.Close)
+			me := lone.Start(t, settings).Self
 			guard := perimeter.New(perimeter.Config{
-				Settings: settings, Cluster: cluster, Transport: offline, Logger: zap.NewNop(),
+				Settings: settings, Cluster: me.Cluster, Transport: me.Transport, Logger: me.Logger,
+				Lookup: func(context.Context, string) ([]netip.Addr, error) { return nil, nil },
 			})
 			var running sync.WaitGroup
 			running.Go(func() { guard.Run(t.Context()) })
 			t.Cleanup(running.Wait)
-			m := NewResponder(ResponderConfig{
-				ID: 1, ClusterID: 1, Settings: settings, Cluster: cluster, Guard: guard, Logger: zap.NewNop(),
-				Lineage: func() uint64 { return 1 }, Revision: func() int64 { return 1 }, HasLeader: yes, IsReady: yes,
-				LogReaches: func() raftnode.Position { return raftnode.Position{} },
-			})
+			check := selfcheck.New(selfcheck.Config{Self: me, KnownLineage: 1})
+			m := New(Config{Self: me, SelfCheck: check, Guard: guard})
 			m.answer(t.Context(), host, &peerpb.JoiningQuestion{From: &peerpb.JoiningMachine{
 				ClusterId: 2, PeerUrls: []string{"http://" + host + ":2380"}, List: []string{listed + ":2380"},
 			}})
