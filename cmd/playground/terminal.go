@@ -85,7 +85,9 @@ func (t *Tab) terminal(ctx context.Context, request string, out io.Writer) error
 // tellCommands writes the commands in a text from a guide, each with its prompt.
 func tellCommands(_ context.Context, text string, out io.Writer) error {
 	for _, command := range shell.Prompted(text) {
-		fmt.Fprintln(out, "$", command)
+		if _, err := fmt.Fprintln(out, "$", command); err != nil {
+			return err
+		}
 	}
 	return nil
 }

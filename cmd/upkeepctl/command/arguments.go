@@ -41,14 +41,12 @@ func atMost(n int) cobra.PositionalArgs {
 	}
 }
 
-// exactly declares a command with n arguments. Its error and exit code are cobra's, as in etcdutl.
-func exactly(n int) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if err := cobra.ExactArgs(n)(cmd, args); err != nil {
-			return fmt.Errorf("%w%s", err, addressHint(cmd, args))
-		}
-		return nil
+// oneArgument declares a command with exactly one argument. Its error and exit code are cobra's, as in etcdutl.
+func oneArgument(cmd *cobra.Command, args []string) error {
+	if err := cobra.ExactArgs(1)(cmd, args); err != nil {
+		return fmt.Errorf("%w%s", err, addressHint(cmd, args))
 	}
+	return nil
 }
 
 // atLeast declares the arguments that a command needs, with the error text for fewer.

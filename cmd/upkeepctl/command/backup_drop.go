@@ -9,7 +9,7 @@ import (
 func newBackupDrop(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drop <branch>",
-		Args:  exactly(1),
+		Args:  oneArgument,
 		Short: "Removes all backups of a branch",
 		Long: `Removes all backups of a branch, such as those of a restore drill. Each restored
 or forced cluster writes a branch of its own, and "backup list" shows their

@@ -30,7 +30,7 @@ import (
 func newCheck(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "check <file or directory>",
-		Args:        exactly(1),
+		Args:        oneArgument,
 		Annotations: map[string]string{takesPath: "yes"},
 		Short:       "Checks a member's files, or a snapshot, for corruption",
 		Long: `Checks a file for corruption, with one line per problem. It checks the pages

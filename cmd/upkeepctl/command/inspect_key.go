@@ -18,7 +18,7 @@ func newInspectKey(a *app) *cobra.Command {
 	var files stopped
 	cmd := &cobra.Command{
 		Use:   "key <key>",
-		Args:  exactly(1),
+		Args:  oneArgument,
 		Short: "Shows a key's history, and the effect of a compaction on it",
 		Long: `Shows the history of a key: the remaining changes with their revisions,
 versions, leases, values and times, and the lowest revision at which a

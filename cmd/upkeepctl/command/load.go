@@ -324,7 +324,7 @@ func offer(ctx context.Context, keys chan<- string, pairs, rate int, prefix stri
 
 // residentBytes returns the resident memory of a member's process, as reported by its metrics.
 func (a *app) residentBytes(ctx context.Context, cmd *cobra.Command, endpoint string) (float64, error) {
-	spec, err := a.clientSpec(cmd, []string{endpoint})
+	spec, err := a.clientSpec([]string{endpoint})
 	if err != nil {
 		return 0, err
 	}

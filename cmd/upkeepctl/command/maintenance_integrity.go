@@ -44,7 +44,7 @@ func newMaintenanceRebuild(a *app) *cobra.Command {
 compares the two afterwards. The member keeps running and stays in the cluster,
 and no acknowledged write is lost. With --disarm, the member's CORRUPT alarm is
 disarmed once its history matches the majority.`,
-		Args: exactly(1),
+		Args: oneArgument,
 	}
 	cmd.Flags().StringVar(&from, "from", "", "name or ID of the member to copy the database from; required if no majority of the members agree")
 	cmd.Flags().BoolVar(&disarm, "disarm", false, "disarm the member's CORRUPT alarm once it matches the majority again")

@@ -66,7 +66,7 @@ func newHashKV(a *app) *cobra.Command {
 	var revision int64
 	cmd := &cobra.Command{
 		Use:   "hashkv <filename>",
-		Args:  exactly(1),
+		Args:  oneArgument,
 		Short: "Shows the hash of the key history in a file",
 		Long: `Shows the hash of the key history in a snapshot or database file. 'endpoint
 hashkv' shows the same hash for a server with the same history. The file is only

@@ -47,7 +47,7 @@ To load it into every new shell:
 `, programName),
 		DisableFlagsInUseLine: true,
 		ValidArgs:             shells,
-		Args:                  cobra.MatchAll(exactly(1), cobra.OnlyValidArgs),
+		Args:                  cobra.MatchAll(oneArgument, cobra.OnlyValidArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return generators[args[0]](cmd.Root(), a.rawOut)
 		},

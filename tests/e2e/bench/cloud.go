@@ -41,7 +41,7 @@ func (b *bench) cloud(ctx context.Context) error {
 	c.stop()
 	c.server.command = slices.Concat(limits.wrapper(), c.server.command)
 	table, err := b.cloudSteps(ctx, c)
-	b.note("%s", strings.TrimSpace(renderMarkdown(table, 1)))
+	b.note("%s", strings.TrimSpace(renderMarkdown(table)))
 	return err
 }
 
@@ -119,7 +119,7 @@ func startCold(ctx context.Context, c *cluster) (time.Duration, error) {
 	if err := evict(c.dir); err != nil {
 		return 0, err
 	}
-	took, _, _, err := c.startTimed(ctx)
+	took, _, err := c.startTimed(ctx)
 	return took, err
 }
 

@@ -96,7 +96,7 @@ func (b *bench) withMember(ctx context.Context, server contender, create func(*c
 	if err := create(c); err != nil {
 		return err
 	}
-	if _, _, _, err := c.startTimed(ctx); err != nil {
+	if _, _, err := c.startTimed(ctx); err != nil {
 		return err
 	}
 	client, err := dial(c.endpoints...)

@@ -45,7 +45,7 @@ func (b *bench) maintainOn(ctx context.Context, server contender, m modestMachin
 	defer c.remove()
 	c.stop()
 	c.server.command = slices.Concat(m.wrapper, c.server.command)
-	if _, _, _, err := c.startTimed(ctx); err != nil {
+	if _, _, err := c.startTimed(ctx); err != nil {
 		return err
 	}
 	// Only etcd reads the whole file at its start. A first hash gives both servers a warm memory map.

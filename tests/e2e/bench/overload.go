@@ -48,7 +48,7 @@ func (b *bench) overload(ctx context.Context) error {
 		}
 		table = append(table, line)
 	}
-	b.note("%s", strings.TrimSpace(renderMarkdown(table, 1)))
+	b.note("%s", strings.TrimSpace(renderMarkdown(table)))
 	return nil
 }
 

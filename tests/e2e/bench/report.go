@@ -47,7 +47,7 @@ func (r *results) markdown(o *options) string {
 	var table [][]string
 	end := func() {
 		if len(table) > 0 {
-			out.WriteString(renderMarkdown(table, 1) + "\n")
+			out.WriteString(renderMarkdown(table) + "\n")
 		}
 		table = nil
 	}
@@ -158,7 +158,7 @@ func (r *results) effects(o *options) string {
 		return ""
 	}
 	return fmt.Sprintf("\nThe targets are a p99 of at most %.1f times that without maintenance, and no wait of %d ms or more.\n\n%s",
-		targetShare, targetLongestMs, renderMarkdown(table, 1))
+		targetShare, targetLongestMs, renderMarkdown(table))
 }
 
 // worst returns the largest relative p99 and the longest wait over all kinds of requests, or NaN if there are none.
@@ -213,8 +213,8 @@ func number(v float64) string {
 	}
 }
 
-// renderMarkdown formats a table. The first textColumns columns are left-aligned, and the others are right-aligned.
-func renderMarkdown(table [][]string, textColumns int) string {
+// renderMarkdown formats a table. The first column is left-aligned, and the others are right-aligned.
+func renderMarkdown(table [][]string) string {
 	widths := make([]int, len(table[0]))
 	for _, row := range table {
 		for i, cell := range row {
@@ -224,7 +224,7 @@ func renderMarkdown(table [][]string, textColumns int) string {
 	var out bytes.Buffer
 	for n, row := range table {
 		for i, cell := range row {
-			if i < textColumns {
+			if i == 0 {
 				fmt.Fprintf(&out, "| %-*s ", widths[i], cell)
 			} else {
 				fmt.Fprintf(&out, "| %*s ", widths[i], cell)
@@ -235,7 +235,7 @@ func renderMarkdown(table [][]string, textColumns int) string {
 			continue
 		}
 		for i, width := range widths {
-			if i < textColumns {
+			if i == 0 {
 				out.WriteString("|" + strings.Repeat("-", width+2))
 			} else {
 				out.WriteString("|" + strings.Repeat("-", width+1) + ":")

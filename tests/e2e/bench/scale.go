@@ -99,7 +99,7 @@ func (b *bench) scaleTo(ctx context.Context, server contender, keys int) error {
 		return err
 	}
 	c.stop()
-	took, _, anonymous, err := c.startTimed(ctx)
+	took, anonymous, err := c.startTimed(ctx)
 	if err != nil {
 		return err
 	}

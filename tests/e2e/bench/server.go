@@ -111,19 +111,19 @@ func endProcess(p *subprocess.Process) {
 	killer.Stop()
 }
 
-// startTimed starts the processes. It returns the time until the first read, and the memory of the processes at that
-// time.
-func (c *cluster) startTimed(ctx context.Context) (took time.Duration, resident, anonymous int64, err error) {
+// startTimed starts the processes. It returns the time until the first read, and the anonymous memory of the processes
+// at that time.
+func (c *cluster) startTimed(ctx context.Context) (took time.Duration, anonymous int64, err error) {
 	start := time.Now()
 	if err := c.start(); err != nil {
-		return 0, 0, 0, err
+		return 0, 0, err
 	}
 	read, err := c.firstRead(ctx)
 	if err != nil {
-		return 0, 0, 0, err
+		return 0, 0, err
 	}
-	resident, anonymous, err = c.memory()
-	return read.Sub(start), resident, anonymous, err
+	_, anonymous, err = c.memory()
+	return read.Sub(start), anonymous, err
 }
 
 // firstRead waits until every member has answered a linearizable read, and returns the time at that moment. Each

@@ -129,7 +129,7 @@ func wideTable(results []wide.Result, servers [2]contender) string {
 			strings.Join(notes, "; "),
 		})
 	}
-	return renderMarkdown(table, 1)
+	return renderMarkdown(table)
 }
 
 func wideSummary(results []wide.Result, servers [2]contender) string {

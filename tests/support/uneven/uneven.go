@@ -72,10 +72,6 @@ func New(seed uint64, dataBytes int64) *Generator {
 	}
 }
 
-func (g *Generator) String() string {
-	return fmt.Sprintf("objects of %.0f to %.0f B", g.objectSizes.from, g.objectSizes.to)
-}
-
 // Write is one transaction.
 type Write struct {
 	// Bytes is about the size that the transaction adds to the history, without the tombstones of a mass deletion.
