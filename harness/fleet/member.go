@@ -56,7 +56,7 @@ type Runner interface {
 	Found() ([]Control, error)
 	// Add returns a stopped member that will join the cluster. It calls admit, which adds the member's peer URL to the
 	// cluster and returns all members.
-	Add(number int, admit func(peerURL string) ([]config.Member, error)) (Control, error)
+	Add(number int, admit func(peerURL string) ([]config.InitialMember, error)) (Control, error)
 
 	// Prepare precedes a new cut, delay or limit. It returns an error if the fault would not take effect as asked.
 	Prepare() error

@@ -23,7 +23,7 @@ func (f *Fleet) Add(ctx context.Context, learner bool) (*Member, error) {
 	if learner && !f.LikeEtcd(ctx, leader) {
 		grown = 0
 	}
-	added, err := f.Runner.Add(number, func(peerURL string) (initial []config.Member, err error) {
+	added, err := f.Runner.Add(number, func(peerURL string) (initial []config.InitialMember, err error) {
 		err = f.change(ctx, grown, nil, func(o Operator) error {
 			initial, err = o.Add(ctx, NameOf(number), peerURL, learner)
 			return err

@@ -110,7 +110,9 @@ func (o Operator) Lead(ctx context.Context, m *Member) (former *Member, err erro
 }
 
 // Add adds a peer URL to the cluster, and returns the initial cluster for the new member.
-func (o Operator) Add(ctx context.Context, name, peerURL string, learner bool) (initial []config.Member, err error) {
+func (o Operator) Add(
+	ctx context.Context, name, peerURL string, learner bool,
+) (initial []config.InitialMember, err error) {
 	err = o.retry(ctx, nil, func(client *clientv3.Client) error {
 		add := client.MemberAdd
 		if learner {
@@ -124,7 +126,7 @@ func (o Operator) Add(ctx context.Context, name, peerURL string, learner bool) (
 			if slices.Contains(listed.PeerURLs, peerURL) {
 				listed.Name = name
 			}
-			initial = append(initial, config.Member{Name: listed.Name, PeerURLs: listed.PeerURLs})
+			initial = append(initial, config.InitialMember{Name: listed.Name, PeerURLs: listed.PeerURLs})
 		}
 		return nil
 	})
@@ -170,9 +172,9 @@ func Places(members []*Member) (places []Place) {
 // Restore creates the data directories of the founders of a cluster, and returns their revision. It sets those options
 // that describe the members.
 func Restore(ctx context.Context, o snapshot.RestoreOptions, founders []Place) (revision int64, err error) {
-	var initial []config.Member
+	var initial []config.InitialMember
 	for _, p := range founders {
-		initial = append(initial, config.Member{Name: NameOf(p.Number), PeerURLs: []string{p.PeerURL}})
+		initial = append(initial, config.InitialMember{Name: NameOf(p.Number), PeerURLs: []string{p.PeerURL}})
 	}
 	o.InitialCluster = config.FormatInitialCluster(initial)
 	for i, p := range founders {

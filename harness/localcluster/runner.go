@@ -38,7 +38,7 @@ func (r runner) Found() (founders []fleet.Control, err error) {
 	return founders, p.revise(func(plan *Plan) { plan.Members, plan.Added, plan.Removed = len(founders), 0, nil })
 }
 
-func (r runner) Add(number int, admit func(peerURL string) ([]config.Member, error)) (fleet.Control, error) {
+func (r runner) Add(number int, admit func(peerURL string) ([]config.InitialMember, error)) (fleet.Control, error) {
 	p, s := r.set, r.set.config.Spec(number)
 	if number > MaxMembers {
 		return nil, fmt.Errorf("upkeep local runs at most %d members", MaxMembers)

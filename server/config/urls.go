@@ -44,7 +44,7 @@ func parseURL(text string) (*url.URL, error) {
 
 // ParseInitialCluster parses a list like "name1=http://host:2380,name2=http://host:2380". A member with several URLs appears once for each
 // of them. The result is sorted by name.
-func ParseInitialCluster(text string) ([]Member, error) {
+func ParseInitialCluster(text string) ([]InitialMember, error) {
 	byName := map[string][]string{}
 	for _, pair := range items(text) {
 		name, address, ok := strings.Cut(pair, "=")
@@ -60,11 +60,11 @@ func ParseInitialCluster(text string) ([]Member, error) {
 	if len(byName) == 0 {
 		return nil, fmt.Errorf("%q is not of the form name=peerURL", text)
 	}
-	members := make([]Member, 0, len(byName))
+	members := make([]InitialMember, 0, len(byName))
 	owner := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		urls := slices.Compact(slices.Sorted(slices.Values(byName[name])))
-		members = append(members, Member{Name: name, PeerURLs: urls})
+		members = append(members, InitialMember{Name: name, PeerURLs: urls})
 		for _, u := range urls {
 			if other, taken := owner[u]; taken {
 				return nil, fmt.Errorf("members %s and %s have the same peer URL %s", other, name, u)
@@ -76,7 +76,7 @@ func ParseInitialCluster(text string) ([]Member, error) {
 }
 
 // FormatInitialCluster is the inverse of ParseInitialCluster.
-func FormatInitialCluster(members []Member) string {
+func FormatInitialCluster(members []InitialMember) string {
 	var pairs []string
 	for _, m := range members {
 		for _, u := range m.PeerURLs {

@@ -127,7 +127,7 @@ func (c *Config) CheckBootstrap() error {
 	if c.bootstrapErr != nil {
 		return c.bootstrapErr
 	}
-	at := slices.IndexFunc(c.InitialCluster, func(m Member) bool { return m.Name == c.Name })
+	at := slices.IndexFunc(c.InitialCluster, func(m InitialMember) bool { return m.Name == c.Name })
 	if at < 0 {
 		return fmt.Errorf("--initial-cluster %q does not contain --name %q", FormatInitialCluster(c.InitialCluster), c.Name)
 	}
@@ -149,6 +149,6 @@ func (c *Config) CheckBootstrap() error {
 // IsAlias reports whether --initial-cluster gives this member the peer URLs, and they lead to the same addresses as
 // --initial-advertise-peer-urls. It may look up host names.
 func (c *Config) IsAlias(peerURLs []string) bool {
-	isOwn := func(m Member) bool { return m.Name == c.Name && identity.Match(m.PeerURLs, peerURLs) }
+	isOwn := func(m InitialMember) bool { return m.Name == c.Name && identity.Match(m.PeerURLs, peerURLs) }
 	return slices.ContainsFunc(c.InitialCluster, isOwn) && c.CheckBootstrap() == nil
 }

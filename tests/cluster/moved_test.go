@@ -110,11 +110,11 @@ func TestAllMembersMoveAtOnce(t *testing.T) {
 		c := cluster.Start(t)
 		c.Put("k", "v")
 		time.Sleep(time.Minute)
-		var initial []config.Member
+		var initial []config.InitialMember
 		for i, m := range c.Members() {
 			m.Stop()
 			m.Host = fmt.Sprintf("127.0.9.%d", i+1)
-			initial = append(initial, config.Member{Name: m.Name, PeerURLs: []string{m.PeerURL()}})
+			initial = append(initial, config.InitialMember{Name: m.Name, PeerURLs: []string{m.PeerURL()}})
 		}
 		for _, m := range c.Members() {
 			m.Reconfigure(func(c *config.Config) { c.InitialCluster = initial })

@@ -271,7 +271,7 @@ func (o *operator) add(m, to *cluster.Member) bool {
 		o.start(m, false)
 		return true
 	}
-	initial := []config.Member{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}
+	initial := []config.InitialMember{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}
 	m.Reconfigure(func(cfg *config.Config) {
 		cfg.InitialCluster, cfg.InitialClusterState = initial, config.ClusterExisting
 	})
@@ -280,7 +280,7 @@ func (o *operator) add(m, to *cluster.Member) bool {
 	defer cancel()
 	for _, one := range to.Server().Members() {
 		if !slices.Contains(one.PeerURLs, m.PeerURL()) {
-			initial = append(initial, config.Member{Name: fmt.Sprint(one.ID), PeerURLs: one.PeerURLs})
+			initial = append(initial, config.InitialMember{Name: fmt.Sprint(one.ID), PeerURLs: one.PeerURLs})
 		} else if _, err := to.Client().MemberRemove(ctx, one.ID); err != nil {
 			return false
 		}

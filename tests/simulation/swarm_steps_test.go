@@ -240,9 +240,9 @@ func (r *run) relocate(m *cluster.Member) {
 
 // listMembersIn sets --initial-cluster of a member that is off to the current members.
 func (r *run) listMembersIn(m *cluster.Member) {
-	var initial []config.Member
+	var initial []config.InitialMember
 	for _, one := range r.c.Members() {
-		initial = append(initial, config.Member{Name: one.Name, PeerURLs: []string{one.PeerURL()}})
+		initial = append(initial, config.InitialMember{Name: one.Name, PeerURLs: []string{one.PeerURL()}})
 	}
 	m.Reconfigure(func(c *config.Config) { c.InitialCluster = initial })
 }

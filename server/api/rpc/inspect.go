@@ -10,14 +10,14 @@ import (
 )
 
 // inspectService serves the internal state of this member. The methods below check the permissions themselves.
-// All others are promoted from inspect.Member, and the interceptors require the role root for them.
+// All others are promoted from inspect.Inspector, and the interceptors require the role root for them.
 type inspectService struct {
-	inspect.Member
+	inspect.Inspector
 	inspectDefaults
 	service *service
 }
 
-// inspectDefaults embeds the generated defaults one level deeper, so that the methods of inspect.Member hide them.
+// inspectDefaults embeds the generated defaults one level deeper, so that the methods of inspect.Inspector hide them.
 type inspectDefaults struct {
 	inspectpb.UnimplementedInspectServer
 }
@@ -42,14 +42,14 @@ func readable[Q, R any](
 }
 
 func (s *inspectService) Key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyResponse, error) {
-	return readable(ctx, s, r.Key, nil, r, s.Member.Key)
+	return readable(ctx, s, r.Key, nil, r, s.Inspector.Key)
 }
 
 func (s *inspectService) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
 	if len(r.Key) == 0 && len(r.RangeEnd) == 0 {
 		r.Key, r.RangeEnd = allKeys, allKeys
 	}
-	return readable(ctx, s, r.Key, r.RangeEnd, r, s.Member.History)
+	return readable(ctx, s, r.Key, r.RangeEnd, r, s.Inspector.History)
 }
 
 // Times needs no permission for keys, because it returns none. Each response shows the revision to all users.
@@ -57,7 +57,7 @@ func (s *inspectService) Times(ctx context.Context, r *inspectpb.TimesRequest) (
 	if err := s.service.requireUser(ctx); err != nil {
 		return nil, err
 	}
-	return s.Member.Times(ctx, r)
+	return s.Inspector.Times(ctx, r)
 }
 
 func (s *inspectService) Usage(r *inspectpb.UsageRequest, stream grpc.ServerStreamingServer[inspectpb.UsageResponse]) error {
@@ -68,7 +68,7 @@ func (s *inspectService) Usage(r *inspectpb.UsageRequest, stream grpc.ServerStre
 	if err != nil {
 		return err
 	}
-	return s.Member.Usage(stream.Context(), r, func(resp *inspectpb.UsageResponse) error {
+	return s.Inspector.Usage(stream.Context(), r, func(resp *inspectpb.UsageResponse) error {
 		if err := allowed.fresh(); err != nil {
 			return err
 		}

@@ -36,10 +36,10 @@ func (b *Boot) discover(ctx context.Context) error {
 			return fmt.Errorf("failed to join discovery cluster: %w", err)
 		}
 	}
-	var text []config.Member
+	var text []config.InitialMember
 	for _, f := range founders {
 		slices.Sort(f.PeerURLs)
-		text = append(text, config.Member(f))
+		text = append(text, config.InitialMember(f))
 	}
 	// Other members may have registered invalid names or URLs. So format the founders as a value of --initial-cluster, and parse this value
 	// to check them.

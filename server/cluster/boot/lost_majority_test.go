@@ -45,7 +45,7 @@ func TestRunningEtcdIsFound(t *testing.T) {
 			defer server.Stop()
 		}
 		cfg := config.Default()
-		cfg.DataDir, cfg.InitialCluster = t.TempDir(), []config.Member{{Name: "m2", PeerURLs: at(2)}}
+		cfg.DataDir, cfg.InitialCluster = t.TempDir(), []config.InitialMember{{Name: "m2", PeerURLs: at(2)}}
 		b := New(Options{Config: cfg, Logger: zap.NewNop(), Dial: network.Host("127.0.1.4").Dial})
 		b.dir.Snap = cfg.DataDir
 		r := &preflight{

@@ -328,7 +328,7 @@ func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set j
 }
 
 // RestoreError means that no machine has data, and that this one has to restore --found-from, as the only member of a new cluster.
-type RestoreError struct{ Self config.Member }
+type RestoreError struct{ Self config.InitialMember }
 
 func (*RestoreError) Error() string { return "this machine has to restore --found-from" }
 
@@ -341,7 +341,7 @@ func (n *newcomer) chooseRestorer(set joining.Set) (done bool, reason error) {
 	if first.ID != n.machine.ID() {
 		return false, fmt.Errorf("%s restores --found-from first", first.Name)
 	}
-	return true, &RestoreError{config.Member{Name: first.Name, PeerURLs: first.PeerURLs}}
+	return true, &RestoreError{config.InitialMember{Name: first.Name, PeerURLs: first.PeerURLs}}
 }
 
 // found writes the log of a founder.
@@ -350,7 +350,7 @@ func (n *newcomer) found(set joining.Set) error { // called by n.machine, which 
 	own.InitialCluster = nil
 	own.InitialClusterToken = set.Token()
 	for _, f := range set {
-		own.InitialCluster = append(own.InitialCluster, config.Member{Name: f.Name, PeerURLs: f.PeerURLs})
+		own.InitialCluster = append(own.InitialCluster, config.InitialMember{Name: f.Name, PeerURLs: f.PeerURLs})
 	}
 	own.Name = set.Find(n.mu.self.ID).Name
 	_, _, err := n.dir.foundCluster(n.disk.Files(), &own, n.logger)

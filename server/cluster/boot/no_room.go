@@ -103,7 +103,7 @@ func (d Dir) hasRecordedCopy(log *wal.Recovered) bool {
 // sourcesWithRoom is like sources, and also makes room for the copy. The old database stays until there is a source,
 // because the others may have come to differ since it was given up. Afterwards the room is checked first, so that they
 // do not compute hashes all the time while this member waits for space.
-func (r *rebuild) sourcesWithRoom(ctx context.Context) ([]integrity.Member, error) {
+func (r *rebuild) sourcesWithRoom(ctx context.Context) ([]integrity.Participant, error) {
 	if r.dir.hasEmptiedGivenUp() {
 		if err := r.makeRoom(ctx); err != nil {
 			return nil, err

@@ -172,7 +172,7 @@ func TestNewMemberIsNotForced(t *testing.T) {
 		c.Put("late", "v")
 		m.Reconfigure(func(cfg *config.Config) { // only their calls reveal the present members
 			cfg.ForceNewCluster = true
-			cfg.InitialCluster = []config.Member{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}
+			cfg.InitialCluster = []config.InitialMember{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}
 		})
 		m.Restart()
 		if got, err := m.Client().Get(t.Context(), "late", clientv3.WithSerializable()); err != nil || got.Count != 1 {

@@ -5,7 +5,7 @@ import "testing"
 // The hash of the history is 1 without the entry of a bump, and 2 with it.
 func TestEntryOfABumpIsNoDifference(t *testing.T) {
 	answer := func(id uint64, hash, withBump uint32) Answer {
-		a := Answer{Member: Member{ID: id}}
+		a := Answer{Member: Participant{ID: id}}
 		a.SetSums(hash, withBump)
 		return a
 	}

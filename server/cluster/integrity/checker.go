@@ -36,9 +36,9 @@ type Cluster interface {
 	// Current returns the latest revision of the cluster, after this member has applied it.
 	Current(ctx context.Context) (int64, error)
 	// Members returns all members, including learners and this one.
-	Members() []Member
+	Members() []Participant
 	// Hash returns the HashKV of one member, which may be this one, up to rev.
-	Hash(ctx context.Context, member Member, rev int64) Answer
+	Hash(ctx context.Context, member Participant, rev int64) Answer
 	// CompactionHashes returns the hashes that this member has computed during its latest compactions, oldest first.
 	CompactionHashes() []Hash
 	// RaiseCorrupt raises a CORRUPT alarm for a member through the log. member is 0 if it is unknown which member is wrong.
@@ -48,7 +48,7 @@ type Cluster interface {
 // healer is a Cluster whose members may be able to rebuild themselves.
 type healer interface {
 	// Heal informs a member that it differs from the majority, and reports whether it rebuilds itself.
-	Heal(ctx context.Context, m Member) bool
+	Heal(ctx context.Context, m Participant) bool
 }
 
 // Config contains the settings of a Checker. An interval of 0 disables the check.
@@ -228,7 +228,7 @@ func Report(ctx context.Context, cluster Cluster, v Verdict, logger *zap.Logger)
 
 // Search returns the first revision at which the histories of two members differ. The histories must differ at rev. If they already differ
 // at the compacted revision, Search returns 0, because the revision of the first difference is no longer available.
-func Search(ctx context.Context, cluster Cluster, healthy, differing Member, rev int64) (at int64, err error) {
+func Search(ctx context.Context, cluster Cluster, healthy, differing Participant, rev int64) (at int64, err error) {
 	differ := func(r int64) (bool, int64, error) {
 		a, b := cluster.Hash(ctx, healthy, r), cluster.Hash(ctx, differing, r)
 		switch {

@@ -60,7 +60,7 @@ func askCaughtUp(ctx context.Context, cluster Cluster, hashes Verdict) []Answer 
 
 // judgeCompacted is like Judge, but compares only the compacted revisions.
 func judgeCompacted(answers []Answer) Verdict {
-	v, groups := Verdict{Answers: answers}, map[content][]Member{}
+	v, groups := Verdict{Answers: answers}, map[content][]Participant{}
 	for _, a := range answers {
 		if a.Err == nil && !a.Short {
 			v.Compared++

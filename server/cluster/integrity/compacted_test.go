@@ -20,8 +20,8 @@ type compactedCluster struct {
 func (c *compactedCluster) Current(context.Context) (int64, error) { return 100, nil }
 func (c *compactedCluster) CompactRevision() int64                 { return c.compacted[0] }
 
-func (c *compactedCluster) Members() []Member {
-	return []Member{{ID: 1}, {ID: 2}, {ID: 3}}[:len(c.compacted)]
+func (c *compactedCluster) Members() []Participant {
+	return []Participant{{ID: 1}, {ID: 2}, {ID: 3}}[:len(c.compacted)]
 }
 
 func (c *compactedCluster) CaughtUp(context.Context) []uint64 {
@@ -31,7 +31,7 @@ func (c *compactedCluster) CaughtUp(context.Context) []uint64 {
 	return c.caughtUp
 }
 
-func (c *compactedCluster) Hash(_ context.Context, m Member, _ int64) Answer {
+func (c *compactedCluster) Hash(_ context.Context, m Participant, _ int64) Answer {
 	return Answer{Member: m, Hash: Hash{Revision: 100, CompactRevision: c.compacted[m.ID-1]}}
 }
 

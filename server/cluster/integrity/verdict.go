@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Member is a member whose history is compared.
-type Member struct {
+// Participant is a member whose history is compared.
+type Participant struct {
 	ID   uint64
 	Name string
 }
 
-func (m Member) String() string {
+func (m Participant) String() string {
 	if m.Name == "" {
 		return fmt.Sprintf("%x", m.ID)
 	}
@@ -29,7 +29,7 @@ type Hash struct {
 
 // Answer is the hash of a member's history, or the reason why there is none.
 type Answer struct {
-	Member Member
+	Member Participant
 	Hash
 	// WithoutBump is the hash without the entry that a restore with --bump-revision has added. It is 0 if the member has only one
 	// hash: etcd always includes the entry in Sum, and releases up to 0.3.0 never do. These releases also delete the entry.
@@ -72,9 +72,9 @@ type Verdict struct {
 	// hashes with the most frequent compacted revision are compared.
 	Compared int
 	// Differing contains the members outside the majority, sorted by ID. It is empty if all members are equal, and in a tie.
-	Differing []Member
+	Differing []Participant
 	// Healthy contains the members of the majority. If all compared members are equal, it contains all of them.
-	Healthy []Member
+	Healthy []Participant
 	// Tie means that the answers differ, and that no hash has a majority of the whole cluster.
 	Tie bool
 }
@@ -137,7 +137,7 @@ func Judge(answers []Answer) Verdict {
 			withoutBump[a.Sum] = a.WithoutBump
 		}
 	}
-	groups := map[content][]Member{}
+	groups := map[content][]Participant{}
 	for _, a := range answers {
 		if a.Err != nil || !a.Short && a.CompactRevision != compacted {
 			continue
@@ -153,7 +153,7 @@ func Judge(answers []Answer) Verdict {
 }
 
 // decide completes a verdict. Each group has the members with the same answer.
-func (v Verdict) decide(groups map[content][]Member) Verdict {
+func (v Verdict) decide(groups map[content][]Participant) Verdict {
 	if len(groups) <= 1 {
 		for _, members := range groups {
 			v.Healthy = members
@@ -174,7 +174,7 @@ func (v Verdict) decide(groups map[content][]Member) Verdict {
 			v.Differing = append(v.Differing, groups[key]...)
 		}
 	}
-	slices.SortFunc(v.Differing, func(a, b Member) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(v.Differing, func(a, b Participant) int { return strings.Compare(a.String(), b.String()) })
 	return v
 }
 

@@ -17,7 +17,7 @@ func TestJudge(t *testing.T) {
 		for i, line := range strings.Split(d.Input, "\n") {
 			var name, what string
 			fmt.Sscan(line, &name, &what)
-			a := Answer{Member: Member{ID: uint64(i + 1), Name: name}}
+			a := Answer{Member: Participant{ID: uint64(i + 1), Name: name}}
 			switch what {
 			case "down":
 				a.Err = errors.New("unreachable")
@@ -33,7 +33,7 @@ func TestJudge(t *testing.T) {
 			answers = append(answers, a)
 		}
 		v := Judge(answers)
-		names := func(members []Member) string {
+		names := func(members []Participant) string {
 			var out []string
 			for _, m := range members {
 				out = append(out, m.Name)

@@ -63,9 +63,9 @@ func ChooseWitnesses(all []*schedulepb.Figures, doubted ...uint64) Panel {
 }
 
 // Agreeing returns the sources that have the history of the majority, the most credible one first.
-func (p Panel) Agreeing(v Verdict) (sources []Member) {
+func (p Panel) Agreeing(v Verdict) (sources []Participant) {
 	for _, id := range p.Sources {
-		if at := slices.IndexFunc(v.Healthy, func(m Member) bool { return m.ID == id }); at >= 0 {
+		if at := slices.IndexFunc(v.Healthy, func(m Participant) bool { return m.ID == id }); at >= 0 {
 			sources = append(sources, v.Healthy[at])
 		}
 	}

@@ -32,7 +32,7 @@ func (s *Starter) startJoined(ctx context.Context) error {
 	}
 	if machines, err := cfg.Machines(); err == nil {
 		for _, m := range machines {
-			cfg.InitialCluster = append(cfg.InitialCluster, config.Member{
+			cfg.InitialCluster = append(cfg.InitialCluster, config.InitialMember{
 				Name: config.MachineName(m, machines), PeerURLs: []string{cfg.PeerScheme() + "://" + m},
 			})
 		}

@@ -42,7 +42,7 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 	if w.view.PlainLog() { // the log has no entry for the task
 		return c, nil
 	}
-	digests, members := map[uint64]digest.Digest{}, map[uint64]integrity.Member{}
+	digests, members := map[uint64]digest.Digest{}, map[uint64]integrity.Participant{}
 	for _, a := range v.Answers {
 		members[a.Member.ID] = a.Member
 		parts, err := w.histories.digestOf(ctx, a.Member.ID, task)
@@ -67,7 +67,7 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 	return c, context.Cause(ctx)
 }
 
-func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Member) {
+func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Participant) {
 	switch {
 	case len(d.Members) > 0:
 	case d.Damage:

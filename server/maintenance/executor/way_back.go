@@ -144,7 +144,7 @@ func (w *wayBack) compare(ctx context.Context, holders []*schedulepb.Figures) er
 	var hashing sync.WaitGroup
 	for i, h := range holders {
 		hashing.Go(func() {
-			answers[i] = w.histories.ask(ctx, integrity.Member{ID: h.Member, Name: h.Name}, revision)
+			answers[i] = w.histories.ask(ctx, integrity.Participant{ID: h.Member, Name: h.Name}, revision)
 		})
 	}
 	hashing.Wait()

@@ -17,5 +17,6 @@
 //	       5        1  3         never: it is the current value
 //
 // All calls are read-only, and limit their time, memory and output. Calls that read a lot run slowly enough not to delay the requests of
-// clients. [Member] inspects a running member. [Files] and [Directory] return the same answers from the files of a stopped one.
+// clients. [Inspector] inspects a running member. [Files] and [Directory] return the same answers from the files of a
+// stopped one.
 package inspect

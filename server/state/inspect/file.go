@@ -18,8 +18,8 @@ type database interface {
 }
 
 // File returns how the pages of the database file are used, or the last day of all members' files.
-func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
-	if r.Days != nil && m.Days != nil {
+func (m Inspector) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
+	if r.Days != nil {
 		days := m.Days(ctx, r.Days)
 		return &inspectpb.FileResponse{Member: m.self(), Days: days}, nil
 	}
@@ -33,14 +33,9 @@ func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.
 		if err != nil {
 			return nil, err
 		}
-		resp.QuotaBytes = m.QuotaBytes
-		if m.Quota != nil {
-			resp.QuotaBytes = max(0, m.Quota())
-		}
-		if m.Account != nil {
-			m.Store.ExpireAccount() // a new sample costs little next to the census
-			resp.Account = m.Account()
-		}
+		resp.QuotaBytes = max(0, m.Settings.Quota())
+		m.Store.ExpireAccount() // a new sample costs little next to the census
+		resp.Account = m.Account()
 		return resp, nil
 	})
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // History returns the changes of the keys in a range.
-func (m Member) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
+func (m Inspector) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
 	if r.CompactRevision < 0 {
 		return nil, status.Errorf(codes.InvalidArgument, "compact_revision is %d, but must not be negative",
 			r.CompactRevision)

@@ -32,8 +32,8 @@ type keys struct {
 	times times.Table
 }
 
-func (m Member) keys() keys { return keys{m.Store, m.self, m.Parts.Times.Table(0)} }
-func (f *Files) keys() keys { return keys{f.store, f.self, f.times} }
+func (m Inspector) keys() keys { return keys{m.Store, m.self, m.Parts.Times.Table(0)} }
+func (f *Files) keys() keys    { return keys{f.store, f.self, f.times} }
 
 func (k keys) revisions() *inspectpb.Revisions {
 	return &inspectpb.Revisions{Current: k.Revision(), Compacted: k.CompactRevision()}

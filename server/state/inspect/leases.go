@@ -12,7 +12,7 @@ const (
 )
 
 // Leases returns the leases, sorted by the time at which they expire.
-func (m Member) Leases(_ context.Context, r *inspectpb.LeasesRequest) (*inspectpb.LeasesResponse, error) {
+func (m Inspector) Leases(_ context.Context, r *inspectpb.LeasesRequest) (*inspectpb.LeasesResponse, error) {
 	most, err := limit("limit", r.Limit, usualRows, mostRows)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 )
 
 // Log returns entries of the log, and a list of the log files. It names the revisions of the entries that this process has applied recently.
-func (m Member) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb.LogResponse, error) {
+func (m Inspector) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb.LogResponse, error) {
 	files, err := logFiles(m.Files, m.LogDir, m.SnapDir)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,9 @@ func (m Member) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb.Lo
 
 // section reads the requested part of the log. Entries up to the index inFiles are no longer in memory, so they are
 // read from the log files.
-func (m Member) section(ctx context.Context, r *inspectpb.LogRequest, resp *inspectpb.LogResponse, inFiles uint64) (*section, error) {
+func (m Inspector) section(
+	ctx context.Context, r *inspectpb.LogRequest, resp *inspectpb.LogResponse, inFiles uint64,
+) (*section, error) {
 	from, count, err := window(r, resp.FirstIndex, resp.LastIndex)
 	if err != nil {
 		return nil, err

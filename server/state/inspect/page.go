@@ -12,7 +12,7 @@ import (
 )
 
 // Page returns the contents of one page of the database file.
-func (m Member) Page(ctx context.Context, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
+func (m Inspector) Page(ctx context.Context, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
 	resp, err := pageOf(ctx, m.Backend, m.self, r)
 	if err == nil && resp.Kind == backend.PageMeta {
 		o := m.Backend.Origin()

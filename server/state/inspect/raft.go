@@ -9,7 +9,7 @@ import (
 )
 
 // Raft returns the progress of this member. On the leader, it also returns the progress of the other members.
-func (m Member) Raft(_ context.Context, _ *inspectpb.RaftRequest) (*inspectpb.RaftResponse, error) {
+func (m Inspector) Raft(_ context.Context, _ *inspectpb.RaftRequest) (*inspectpb.RaftResponse, error) {
 	now := m.Node.Status()
 	resp := &inspectpb.RaftResponse{
 		Member: m.self(), Revisions: m.revisions(), Role: words(now.State), Leader: now.Lead, Term: now.Term, Vote: now.Vote,
@@ -23,7 +23,7 @@ func (m Member) Raft(_ context.Context, _ *inspectpb.RaftRequest) (*inspectpb.Ra
 		}
 		p := &inspectpb.Peer{
 			Id: other.ID, Name: other.Name, ClientUrls: other.ClientURLs, Learner: other.IsLearner,
-			Connected: other.ID == m.MemberID || !m.ActiveSince(other.ID).IsZero(),
+			Connected: other.ID == m.MemberID || !m.Transport.ActiveSince(other.ID).IsZero(),
 		}
 		if progress, leading := now.Progress[other.ID]; leading {
 			p.State, p.Match, p.Next = words(progress.State), progress.Match, progress.Next

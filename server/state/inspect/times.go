@@ -8,7 +8,7 @@ import (
 )
 
 // Times returns when the revisions were written, including all that were acknowledged before the call.
-func (m Member) Times(ctx context.Context, r *inspectpb.TimesRequest) (*inspectpb.TimesResponse, error) {
+func (m Inspector) Times(ctx context.Context, r *inspectpb.TimesRequest) (*inspectpb.TimesResponse, error) {
 	if err := m.Node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}

@@ -14,7 +14,9 @@ import (
 )
 
 // Usage sums up the space that keys take, by prefix. About once a second, it calls send with the partial sums.
-func (m Member) Usage(ctx context.Context, r *inspectpb.UsageRequest, send func(*inspectpb.UsageResponse) error) error {
+func (m Inspector) Usage(
+	ctx context.Context, r *inspectpb.UsageRequest, send func(*inspectpb.UsageResponse) error,
+) error {
 	request, err := proto.Marshal(r)
 	if err != nil {
 		return err

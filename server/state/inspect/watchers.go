@@ -12,7 +12,7 @@ const (
 )
 
 // Watchers returns the progress of this member's watchers.
-func (m Member) Watchers(_ context.Context, r *inspectpb.WatchersRequest) (*inspectpb.WatchersResponse, error) {
+func (m Inspector) Watchers(_ context.Context, r *inspectpb.WatchersRequest) (*inspectpb.WatchersResponse, error) {
 	most, err := limit("limit", r.Limit, usualRows, mostRows)
 	if err != nil {
 		return nil, err

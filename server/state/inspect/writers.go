@@ -7,7 +7,7 @@ import (
 )
 
 // Writers returns the clients of all members that have written in the last hour.
-func (m Member) Writers(ctx context.Context, r *inspectpb.WritersRequest) (*inspectpb.WritersResponse, error) {
+func (m Inspector) Writers(ctx context.Context, r *inspectpb.WritersRequest) (*inspectpb.WritersResponse, error) {
 	most, err := limit("limit", r.Limit, usualRows, mostRows)
 	if err != nil {
 		return nil, err

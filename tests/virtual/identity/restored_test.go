@@ -27,7 +27,7 @@ func restore(t *testing.T, m *cluster.Member, file string) {
 	restoreAs(t, m, file, cluster.Founders(3))
 }
 
-func restoreAs(t *testing.T, m *cluster.Member, file string, members []config.Member) {
+func restoreAs(t *testing.T, m *cluster.Member, file string, members []config.InitialMember) {
 	m.Wipe()
 	_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
 		SnapshotPath: file, Name: m.Name, DataDir: m.DataDir(), InitialCluster: config.FormatInitialCluster(members),

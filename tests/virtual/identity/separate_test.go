@@ -24,7 +24,7 @@ func restoreEachAlone(t *testing.T, c *cluster.Cluster) {
 	file := save(t, c, "saved")
 	kill(c.Members()...)
 	for _, m := range c.Members() {
-		restoreAs(t, m, file, []config.Member{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}})
+		restoreAs(t, m, file, []config.InitialMember{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}})
 	}
 }
 
