@@ -5,5 +5,5 @@ const (
 	// Version is the version of Upkeep.
 	Version = "0.13.0"
 	// Previous is the oldest release beside which a member works. tests/releases checks it against Version.
-	Previous = "0.12.0"
+	Previous = "0.13.0"
 )

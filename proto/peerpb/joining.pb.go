@@ -318,8 +318,6 @@ type JoiningMachine struct {
 	HasLeader bool   `protobuf:"varint,9,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
 	// Distinguishes clusters with the same ID. It is 0 if the member does not know it.
 	Lineage uint64 `protobuf:"fixed64,10,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	// Always set by members, because 0.12.0 reads it.
-	Thorough bool `protobuf:"varint,11,opt,name=thorough,proto3" json:"thorough,omitempty"`
 	// The revision of the member's store.
 	Revision int64 `protobuf:"varint,12,opt,name=revision,proto3" json:"revision,omitempty"`
 	// A position that the member's log has reached. It is not before any position that the member has published.
@@ -439,13 +437,6 @@ func (x *JoiningMachine) GetLineage() uint64 {
 		return x.Lineage
 	}
 	return 0
-}
-
-func (x *JoiningMachine) GetThorough() bool {
-	if x != nil {
-		return x.Thorough
-	}
-	return false
 }
 
 func (x *JoiningMachine) GetRevision() int64 {
@@ -582,7 +573,7 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\x04left\x18\b \x01(\bR\x04left\x12\x18\n" +
 	"\aawaited\x18\t \x01(\bR\aawaited\x12\x18\n" +
 	"\aremoved\x18\n" +
-	" \x03(\x04R\aremoved\"\x90\x05\n" +
+	" \x03(\x04R\aremoved\"\xfa\x04\n" +
 	"\x0eJoiningMachine\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -597,7 +588,6 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"has_leader\x18\t \x01(\bR\thasLeader\x12\x18\n" +
 	"\alineage\x18\n" +
 	" \x01(\x06R\alineage\x12\x1a\n" +
-	"\bthorough\x18\v \x01(\bR\bthorough\x12\x1a\n" +
 	"\brevision\x18\f \x01(\x03R\brevision\x12\x19\n" +
 	"\blog_term\x18\r \x01(\x04R\alogTerm\x12\x1b\n" +
 	"\tlog_index\x18\x0e \x01(\x04R\blogIndex\x12\x1a\n" +
@@ -609,7 +599,7 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\tsurvivors\x18\x14 \x03(\v2,.upkeep.peerpb.JoiningMachine.SurvivorsEntryR\tsurvivors\x1a<\n" +
 	"\x0eSurvivorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"E\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01J\x04\b\v\x10\f\"E\n" +
 	"\bFounders\x129\n" +
 	"\bfounders\x18\x01 \x03(\v2\x1d.upkeep.peerpb.JoiningMachineR\bfounders2R\n" +
 	"\aJoining\x12G\n" +

@@ -454,9 +454,7 @@ type SnapshotHeader struct {
 	Id        string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	SizeBytes uint64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// The name under which the receiver has requested the image. Empty for raft's state transfers.
-	Image string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
-	// Always set, because 0.12.0 reads it.
-	UsesXxh64     bool `protobuf:"varint,6,opt,name=uses_xxh64,json=usesXxh64,proto3" json:"uses_xxh64,omitempty"`
+	Image         string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,18 +524,9 @@ func (x *SnapshotHeader) GetImage() string {
 	return ""
 }
 
-func (x *SnapshotHeader) GetUsesXxh64() bool {
-	if x != nil {
-		return x.UsesXxh64
-	}
-	return false
-}
-
 type SnapshotPosition struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Offset uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
-	// Always set for a transfer, because 0.12.0 reads it.
-	AcceptsXxh64 bool `protobuf:"varint,2,opt,name=accepts_xxh64,json=acceptsXxh64,proto3" json:"accepts_xxh64,omitempty"`
 	// The log of the member hangs. Only set in the answer to a probe, which names no transfer.
 	LogStalled    bool `protobuf:"varint,3,opt,name=log_stalled,json=logStalled,proto3" json:"log_stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -579,13 +568,6 @@ func (x *SnapshotPosition) GetOffset() uint64 {
 		return x.Offset
 	}
 	return 0
-}
-
-func (x *SnapshotPosition) GetAcceptsXxh64() bool {
-	if x != nil {
-		return x.AcceptsXxh64
-	}
-	return false
 }
 
 func (x *SnapshotPosition) GetLogStalled() bool {
@@ -1027,21 +1009,18 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x1a\n" +
 	"\bmessages\x18\x02 \x03(\fR\bmessages\"\f\n" +
 	"\n" +
-	"RaftClosed\"\xba\x01\n" +
+	"RaftClosed\"\xa1\x01\n" +
 	"\x0eSnapshotHeader\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x14\n" +
-	"\x05image\x18\x05 \x01(\tR\x05image\x12\x1d\n" +
-	"\n" +
-	"uses_xxh64\x18\x06 \x01(\bR\tusesXxh64\"p\n" +
+	"\x05image\x18\x05 \x01(\tR\x05imageJ\x04\b\x06\x10\a\"Q\n" +
 	"\x10SnapshotPosition\x12\x16\n" +
-	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12#\n" +
-	"\raccepts_xxh64\x18\x02 \x01(\bR\facceptsXxh64\x12\x1f\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x1f\n" +
 	"\vlog_stalled\x18\x03 \x01(\bR\n" +
-	"logStalled\"\x8e\x01\n" +
+	"logStalledJ\x04\b\x02\x10\x03\"\x8e\x01\n" +
 	"\rSnapshotChunk\x125\n" +
 	"\x06header\x18\x01 \x01(\v2\x1d.upkeep.peerpb.SnapshotHeaderR\x06header\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x12\n" +

@@ -207,7 +207,7 @@ type StatusResponse struct {
 	Log  *Log        `protobuf:"bytes,16,opt,name=log,proto3" json:"log,omitempty"`
 	// The current problems of the cluster, the most severe first. Each is one line with the cause and the remedy.
 	Problems []string `protobuf:"bytes,17,rep,name=problems,proto3" json:"problems,omitempty"`
-	// The kind of each problem, in the same order. Members of 0.12.0 send none.
+	// The kind of each problem, in the same order.
 	ProblemKinds []ProblemKind `protobuf:"varint,26,rep,packed,name=problem_kinds,json=problemKinds,proto3,enum=upkeep.v1.ProblemKind" json:"problem_kinds,omitempty"`
 	// Conditions that may be intended, but are mistakes otherwise. Each is one line with the remedy.
 	Notes         []string `protobuf:"bytes,25,rep,name=notes,proto3" json:"notes,omitempty"`
@@ -1422,11 +1422,9 @@ type GetPolicyResponse struct {
 	// The policy from the flags of the called member.
 	Flags *schedulepb.Policy `protobuf:"bytes,3,opt,name=flags,proto3" json:"flags,omitempty"`
 	// The policy that was set. Missing parts are taken from the flags.
-	Set *schedulepb.Policy `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
-	// Always set, because upkeepctl 0.12.0 reads it.
-	KnowsRetentionAndQuota bool `protobuf:"varint,5,opt,name=knows_retention_and_quota,json=knowsRetentionAndQuota,proto3" json:"knows_retention_and_quota,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	Set           *schedulepb.Policy `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetPolicyResponse) Reset() {
@@ -1485,13 +1483,6 @@ func (x *GetPolicyResponse) GetSet() *schedulepb.Policy {
 		return x.Set
 	}
 	return nil
-}
-
-func (x *GetPolicyResponse) GetKnowsRetentionAndQuota() bool {
-	if x != nil {
-		return x.KnowsRetentionAndQuota
-	}
-	return false
 }
 
 type SetPolicyRequest struct {
@@ -3127,13 +3118,12 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x06member\x18\x03 \x01(\x04R\x06member\"C\n" +
 	"\x0fHistoryResponse\x120\n" +
 	"\x06events\x18\x01 \x03(\v2\x18.upkeep.schedulepb.EventR\x06events\"\x12\n" +
-	"\x10GetPolicyRequest\"\xf7\x01\n" +
+	"\x10GetPolicyRequest\"\xc2\x01\n" +
 	"\x11GetPolicyResponse\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12/\n" +
 	"\x05flags\x18\x03 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x05flags\x12+\n" +
-	"\x03set\x18\x04 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x03set\x129\n" +
-	"\x19knows_retention_and_quota\x18\x05 \x01(\bR\x16knowsRetentionAndQuota\"E\n" +
+	"\x03set\x18\x04 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x03setJ\x04\b\x05\x10\x06\"E\n" +
 	"\x10SetPolicyRequest\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\"\xd9\x01\n" +
 	"\x11SetPolicyResponse\x121\n" +

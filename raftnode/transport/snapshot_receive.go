@@ -354,7 +354,7 @@ func (s *service) SnapshotOffset(_ context.Context, header *peerpb.SnapshotHeade
 		stalled := s.transport.config.LogStalled
 		return &peerpb.SnapshotPosition{LogStalled: stalled != nil && stalled()}, nil
 	}
-	return &peerpb.SnapshotPosition{Offset: s.transport.receiver.offset(header.Id), AcceptsXxh64: true}, nil
+	return &peerpb.SnapshotPosition{Offset: s.transport.receiver.offset(header.Id)}, nil
 }
 
 // Snapshot receives one stream of a transfer. When the transfer is complete, it installs the database.

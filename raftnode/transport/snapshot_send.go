@@ -136,7 +136,7 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 		return err
 	}
 	header := &peerpb.SnapshotHeader{
-		Hello: p.transport.hello(p.id), Message: encoded, SizeBytes: uint64(s.Size), UsesXxh64: true,
+		Hello: p.transport.hello(p.id), Message: encoded, SizeBytes: uint64(s.Size),
 		Id:    fmt.Sprintf("%x-%x-%s", p.transport.config.ID, s.Index, rand.Text()),
 		Image: image,
 	}
