@@ -12,6 +12,7 @@ import (
 // largeDecoder decodes a large body with a single message. The usual decoder scans the text twice and copies it several
 // times, only to find its end, which takes longer than the decoding itself. So it gets only the bodies that protojson
 // refuses, and decides on their errors. It also gets those with an exponent, because protojson takes 1e for a number.
+// BenchmarkCalls/RefusedPutLargeJSON in package rpc shows the gain.
 func (m *marshaler) largeDecoder(b *body) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		var text bytes.Buffer

@@ -17,7 +17,7 @@ import (
 
 // This file encodes the responses of etcd's API, which consist mostly of keys and values. protojson copies the base64
 // text of each, and searches it for characters to escape. For a stream, the generated handlers then parse the whole
-// text again. Together, that takes most of the time of a large response.
+// text again. BenchmarkCalls/GetLargeJSON in package rpc shows the gain.
 
 // etcdResponse is a message of etcd's API that knows its size.
 type etcdResponse interface {
@@ -118,6 +118,7 @@ func closeWith(text []byte, bracket byte) []byte {
 }
 
 // appendPair is appendMessage without reflection, for the message that makes up most of all large responses.
+// BenchmarkCalls/RangeJSON in package rpc shows the gain.
 func appendPair(text []byte, kv *mvccpb.KeyValue) []byte {
 	text = append(text, '{')
 	data := func(start string, value []byte) {

@@ -20,6 +20,7 @@ import (
 // Even on a connection in memory, a call passes through five goroutines, which takes longer than most handlers. A
 // client in the same process can give it directly to a worker instead. Such calls belong to a conn without a socket. So
 // they are decoded, intercepted, observed and counted by the same code as all others.
+// BenchmarkCalls/GetJSON in package rpc shows the gain.
 
 var errStopped = status.Error(codes.Unavailable, "the server has stopped during the call")
 

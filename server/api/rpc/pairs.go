@@ -45,6 +45,8 @@ func (s *kvService) encodeRange(ctx context.Context, allowed access, r *pb.Range
 //	       └ piece            └ piece
 //
 // gRPC frees each piece after writing it to the connection. This also releases its reserved memory.
+//
+// BenchmarkCalls/Range shows the gain over decoding the pairs.
 type encodedRange struct {
 	buffers mem.BufferSlice
 	bytes   int
