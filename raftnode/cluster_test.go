@@ -237,7 +237,7 @@ func (c *cluster) route(m *raftpb.Message) {
 	if lost || to == nil {
 		return
 	}
-	if m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgProp {
+	if IsBulk(m) {
 		to.bulk.put(clone)
 	} else {
 		to.inbox.put(clone)

@@ -21,6 +21,7 @@ var ErrPlainLog = errors.New("raftnode: the log may contain only commands that e
 // or a higher one exist only in this program.
 const (
 	idField        = 1
+	alarmField     = 10
 	headerField    = 100
 	versionField   = 1300 // sets the cluster version
 	downgradeField = 1302 // starts or cancels a downgrade

@@ -88,7 +88,8 @@ func (n *Node) propose(
 	}
 	p := n.newProposal(req.Header.ID, data, start)
 	p.clients, p.once = clients, n.cfg.ProposesOnce != nil && n.cfg.ProposesOnce(ctx)
-	p.alone, p.leading, p.leases = req.OnlineRestore != nil, term, leases
+	p.alone = req.OnlineRestore != nil || req.Alarm != nil
+	p.leading, p.leases = term, leases
 	n.waiters.add(p)
 	if n.cfg.Observer.Event != nil {
 		n.cfg.report(Event{Kind: Proposed, Entries: []*raftpb.Entry{{Data: data}}})

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -38,17 +39,39 @@ func newLoopQueues(life *lifetime) *loopQueues {
 	}
 }
 
-// isBulk reports whether a message belongs in the queue for bulk data. This includes appends without entries, because they must not
-// overtake earlier appends.
-func isBulk(m *raftpb.Message) bool {
-	return m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgProp
+// IsBulk reports whether a message belongs in the queue for bulk data, and in the transport's lane for it. This
+// includes appends without entries, because they must not overtake earlier appends.
+//
+// A forwarded alarm does not. It must overtake the writes that it is to stop, and no window limits those whose calls
+// have timed out while they wait for the leader.
+func IsBulk(m *raftpb.Message) bool {
+	if m.GetType() == raftpb.MsgProp {
+		return len(m.Entries) != 1 || !isAlarm(m.Entries[0])
+	}
+	return m.GetType() == raftpb.MsgApp
 }
 
-func isLarge(m *raftpb.Message) bool { return isBulk(m) && bytesOf(m.Entries) > largeBytes }
+func isAlarm(e *raftpb.Entry) bool { return commandIn(e) == alarmField }
+
+// separateAlarms returns the messages in which to forward a proposal. Each alarm has its own; see IsBulk.
+func separateAlarms(m *raftpb.Message) (messages []*raftpb.Message) {
+	for i := 0; i < len(m.Entries) && len(m.Entries) > 1; {
+		if !isAlarm(m.Entries[i]) {
+			i++
+			continue
+		}
+		alarm := []*raftpb.Entry{m.Entries[i]}
+		messages = append(messages, &raftpb.Message{Type: m.Type, From: m.From, To: m.To, Term: m.Term, Entries: alarm})
+		m.Entries = slices.Concat(m.Entries[:i], m.Entries[i+1:])
+	}
+	return append(messages, m)
+}
+
+func isLarge(m *raftpb.Message) bool { return IsBulk(m) && bytesOf(m.Entries) > largeBytes }
 
 // deliver queues a message from another member. It blocks while the queue is full.
 func (q *loopQueues) deliver(ctx context.Context, m *raftpb.Message) error {
-	if !isBulk(m) {
+	if !IsBulk(m) {
 		return send(ctx, q.life, q.inbox, m)
 	}
 	if isLarge(m) {

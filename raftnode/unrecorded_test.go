@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -153,6 +154,49 @@ func TestWindowOnASmallDisk(t *testing.T) {
 		}
 		clients.Wait()
 	})
+}
+
+// Calls that time out leave their writes in the queue of a leader that takes no more. An alarm must overtake them.
+func TestForwardedAlarmOvertakesWrites(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var crowded atomic.Uint64
+		c := newCluster(t, 3, func(cfg *Config) {
+			id := cfg.ID
+			cfg.UnrecordedBytes = func() int64 {
+				if id == crowded.Load() {
+					return boundMiB << 20
+				}
+				return 1 << 30
+			}
+		})
+		leader := c.leader()
+		crowded.Store(leader.id)
+		follower := c.members[leader.id%3+1].node
+		for range 3 * boundMiB {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			_ = putMebibyte(ctx, follower) // only the first ones succeed
+			cancel()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}
+		if _, err := follower.Propose(ctx, &pb.InternalRaftRequest{Alarm: alarm}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// An alarm that is shipped together with writes does not share their lane.
+func TestAlarmsAreForwardedSeparately(t *testing.T) {
+	data, err := (&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{MemberID: 1}}).MarshalVT()
+	if err != nil {
+		t.Fatal(err)
+	}
+	alarm, first, last := &raftpb.Entry{Data: data}, &raftpb.Entry{}, &raftpb.Entry{}
+	got := separateAlarms(&raftpb.Message{Type: raftpb.MsgProp.Enum(), Entries: []*raftpb.Entry{first, alarm, last}})
+	if len(got) != 2 || IsBulk(got[0]) || !slices.Equal(got[1].Entries, []*raftpb.Entry{first, last}) {
+		t.Errorf("the messages are %v", got)
+	}
 }
 
 // After a change of leader, an alarm still overtakes the writes that were lost together with it.

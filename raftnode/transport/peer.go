@@ -23,6 +23,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/etcdpeer"
 )
 
@@ -119,17 +120,15 @@ func newPeer(t *Transport, id uint64, addresses []string) (*peer, error) {
 	return p, nil
 }
 
-// send queues a message in its lane. Entries and proposals belong in the bulk lane. So do appends without entries, because they must not
-// overtake earlier appends.
+// send queues a message in its lane.
 func (p *peer) send(m *raftpb.Message) {
 	if p.etcd.Open() {
 		p.etcd.Send(m)
 		return
 	}
-	switch m.GetType() {
-	case raftpb.MsgApp, raftpb.MsgProp:
+	if raftnode.IsBulk(m) {
 		p.bulk.enqueue(m)
-	default:
+	} else {
 		p.control.enqueue(m)
 	}
 }
