@@ -29,4 +29,7 @@
 //
 // A copy of the database may borrow from the reserve, because it is abandoned when the space runs out; see
 // [BesideCopy]. Otherwise, a disk that refuses writes would also refuse the defragmentation that frees it.
+//
+// The state that a member receives after an outage stays, and no reserve has counted it. The member may spend its own
+// reserve on it, but not the part that its neighbors depend on; see [Shared].
 package reserve

@@ -454,9 +454,11 @@ type SnapshotHeader struct {
 	Id        string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	SizeBytes uint64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// The name under which the receiver has requested the image. Empty for raft's state transfers.
-	Image         string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Image string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
+	// The free space that the receiver must leave, because other members may use its disk; see reserve.Shared.
+	SharedReserveBytes int64 `protobuf:"varint,7,opt,name=shared_reserve_bytes,json=sharedReserveBytes,proto3" json:"shared_reserve_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -522,6 +524,13 @@ func (x *SnapshotHeader) GetImage() string {
 		return x.Image
 	}
 	return ""
+}
+
+func (x *SnapshotHeader) GetSharedReserveBytes() int64 {
+	if x != nil {
+		return x.SharedReserveBytes
+	}
+	return 0
 }
 
 type SnapshotPosition struct {
@@ -1009,14 +1018,15 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x1a\n" +
 	"\bmessages\x18\x02 \x03(\fR\bmessages\"\f\n" +
 	"\n" +
-	"RaftClosed\"\xa1\x01\n" +
+	"RaftClosed\"\xd3\x01\n" +
 	"\x0eSnapshotHeader\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x14\n" +
-	"\x05image\x18\x05 \x01(\tR\x05imageJ\x04\b\x06\x10\a\"Q\n" +
+	"\x05image\x18\x05 \x01(\tR\x05image\x120\n" +
+	"\x14shared_reserve_bytes\x18\a \x01(\x03R\x12sharedReserveBytesJ\x04\b\x06\x10\a\"Q\n" +
 	"\x10SnapshotPosition\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x1f\n" +
 	"\vlog_stalled\x18\x03 \x01(\bR\n" +

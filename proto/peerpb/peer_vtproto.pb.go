@@ -453,6 +453,11 @@ func (m *SnapshotHeader) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SharedReserveBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SharedReserveBytes))
+		i--
+		dAtA[i] = 0x38
+	}
 	if len(m.Image) > 0 {
 		i -= len(m.Image)
 		copy(dAtA[i:], m.Image)
@@ -1092,6 +1097,9 @@ func (m *SnapshotHeader) SizeVT() (n int) {
 	l = len(m.Image)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.SharedReserveBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SharedReserveBytes))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2244,6 +2252,25 @@ func (m *SnapshotHeader) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Image = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SharedReserveBytes", wireType)
+			}
+			m.SharedReserveBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SharedReserveBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -59,6 +59,7 @@ type receiver struct {
 	fs        vfs.FS
 	dir       string
 	freeBytes func(dir string) (int64, error) // may be nil
+	replaced  func() int64                    // see Config.DatabaseBytes; may be nil
 	synced    func(time.Duration)             // called with the duration of the last sync of a file; may be nil
 
 	// refused is nil unless the latest state of a leader did not fit. Reading it must not wait for a sync.
@@ -76,7 +77,10 @@ type receiver struct {
 }
 
 // refusedState describes a state transfer for which the disk had no room.
-type refusedState struct{ index, sizeBytes uint64 }
+type refusedState struct {
+	index  uint64
+	needed int64 // of free space
+}
 
 // installation is a received file that is being passed to the state machine. err is set before done is closed.
 type installation struct {
@@ -214,24 +218,29 @@ func (r *receiver) drop(image string) {
 
 // admit calls checkRoom for a new transfer, and remembers whether the state of the leader has fit.
 func (r *receiver) admit(header *peerpb.SnapshotHeader, index uint64) error {
-	err := r.checkRoom(header.SizeBytes)
+	var replaced int64
+	if r.replaced != nil {
+		replaced = r.replaced()
+	}
+	leaves := reserve.ForState(0, replaced, min(header.SharedReserveBytes, reserve.Unknown))
+	err := r.checkRoom(header.SizeBytes, leaves)
 	switch {
 	case header.Image != "":
 	case err != nil:
-		r.refused.Store(&refusedState{index: index, sizeBytes: header.SizeBytes})
+		r.refused.Store(&refusedState{index: index, needed: int64(header.SizeBytes) + leaves})
 	default:
 		r.refused.Store(nil)
 	}
 	return err
 }
 
-// checkRoom returns an error if the database does not fit on this member's disk.
-func (r *receiver) checkRoom(size uint64) error {
+// checkRoom returns an error unless the database fits on this member's disk, and leaves the given free space.
+func (r *receiver) checkRoom(size uint64, leaves int64) error {
 	if r.freeBytes == nil || size == unknownSize {
 		return nil
 	}
 	free, err := r.freeBytes(r.dir)
-	if room := max(0, free-reserve.Last); err == nil && uint64(room) < size {
+	if room := max(0, free-leaves); err == nil && uint64(room) < size {
 		err = fmt.Errorf("the database has %d bytes, but %s has only room for %d: %w", size, r.dir, room, syscall.ENOSPC)
 	}
 	return err

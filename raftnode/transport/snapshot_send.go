@@ -140,6 +140,9 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 		Id:    fmt.Sprintf("%x-%x-%s", p.transport.config.ID, s.Index, rand.Text()),
 		Image: image,
 	}
+	if shared := p.transport.config.SharedReserve; shared != nil && image == "" {
+		header.SharedReserveBytes = shared(p.id)
+	}
 	conn, err := p.transport.dial(p.route.urls(), p.id)
 	if err != nil {
 		return err

@@ -73,6 +73,12 @@ func (w WayBack) lacks(holder *schedulepb.Figures, size int64) int64 {
 // fitsBeside reports whether the member can receive a file without giving up its own.
 func (w WayBack) fitsBeside(size int64) bool { return size+reserve.Last <= w.own.DiskFree }
 
+// accepts reports whether the member accepts a state of the given size from the leader, which may be its neighbor.
+func (w WayBack) accepts(size int64) bool {
+	shared := reserve.Shared(room.NeedsOf(w.leader))
+	return reserve.ForState(size, w.own.File-w.own.Needs.Holes, shared) <= w.own.DiskFree
+}
+
 // tooLarge returns the holders whose files do not fit in place of the member's. These sizes are measured.
 func (w WayBack) tooLarge() []*schedulepb.Figures {
 	fits := func(h *schedulepb.Figures) bool { return w.lacks(h, h.File) <= 0 }
@@ -114,14 +120,14 @@ type Cure struct {
 // Cure returns the cure for a member whose way back is not open. ok is false if only more space helps.
 func (w WayBack) Cure() (c Cure, ok bool) {
 	l, large := w.leader, w.tooLarge()
-	needsLeader := l != nil && l != w.stuck && w.stuck.FullDisk.ForState && !w.fitsBeside(l.File)
+	needsLeader := l != nil && l != w.stuck && w.stuck.FullDisk.ForState && !w.accepts(l.File)
 	var cures []Cure // the mildest first
 	for _, step := range []room.Step{room.Defragment, room.DropHistory} {
 		if needsLeader {
 			// A defragmentation costs nothing, so it suffices that the member catches up. History goes only if the
 			// member also takes writes afterwards.
 			size := sizesOf(l).AtMost(step)
-			if w.fitsBeside(size) && (step == room.Defragment || w.lacks(l, size) <= 0) {
+			if w.accepts(size) && (step == room.Defragment || w.lacks(l, size) <= 0) {
 				cures = append(cures, cureOf(step, l))
 			}
 		}
