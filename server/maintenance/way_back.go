@@ -114,6 +114,7 @@ type Cure struct {
 	Step    room.Step
 	Members []*schedulepb.Figures
 	// LacksDisk means, with DeleteKeys, that a milder step would do if the others had room for its defragmentation.
+	// With DropHistory, it means that they have this room only if the compaction frees enough whole pages.
 	LacksDisk bool
 }
 
@@ -139,6 +140,10 @@ func (w WayBack) Cure() (c Cure, ok bool) {
 	if i := slices.IndexFunc(cures, func(c Cure) bool { return !c.LacksDisk }); i >= 0 {
 		return cures[i], true
 	}
+	// A deletion would need this compaction, too.
+	if i := slices.IndexFunc(cures, Cure.mayFit); i >= 0 {
+		return cures[i], true
+	}
 	canShrink := len(large) > 0 || (needsLeader && w.fitsBeside(0))
 	return Cure{Step: room.DeleteKeys, LacksDisk: len(cures) > 0}, canShrink && w.own.Lacks(0, 0) < 0
 }
@@ -149,6 +154,14 @@ func cureOf(step room.Step, members ...*schedulepb.Figures) Cure {
 		return !m.DiskHolds(m.Packed[step])
 	})
 	return Cure{Step: step, Members: members, LacksDisk: lacksDisk}
+}
+
+// mayFit reports whether a cure is a compaction after which the members may have room for their defragmentation.
+func (c Cure) mayFit() bool {
+	return c.Step == room.DropHistory && !slices.ContainsFunc(c.Members, func(f *schedulepb.Figures) bool {
+		m := sizesOf(f)
+		return f.Revision <= f.CompactRevision || !m.DiskMayHold(m.Packed[c.Step])
+	})
 }
 
 // planWayBack returns the defragmentations that let a stuck member return, if only free pages are in its way. They give
