@@ -83,6 +83,8 @@ type Alarm struct {
 	EnoughRetentions []time.Duration
 	// Obstacle is the reason why a recovery cannot start, or "".
 	Obstacle string
+	// Stalled reports whether full disks keep a quorum from committing. A compaction would wait for these commits.
+	Stalled bool
 
 	MemberDown, Paused, PlainLog bool
 }

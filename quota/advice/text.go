@@ -90,7 +90,7 @@ func (a Alarm) diskText() string {
 	v := a.verdict()
 	again := fmt.Sprintf("To accept writes again: free space on the disk of %s, or enlarge it.", a.Name)
 	needsCopy := a.Quota > 0 && a.File >= a.Quota
-	if a.Account == nil || !a.DiskTakesWrites(0) || (needsCopy && !a.DiskHolds(v.Size)) {
+	if a.Stalled || a.Account == nil || !a.DiskTakesWrites(0) || (needsCopy && !a.DiskHolds(v.Size)) {
 		return again
 	}
 	a.Situation = a.AtLimit()

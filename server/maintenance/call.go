@@ -16,11 +16,15 @@ import (
 // ErrNoSchedule means that there is no leader, so the schedule cannot be changed.
 var ErrNoSchedule = errors.New("there is no leader to coordinate maintenance")
 
+// ErrStuck means that this member would not learn of its task, because its disk is full; see IsStuck.
+var ErrStuck = errors.New("the disk of this member is full, so it cannot take a maintenance task")
+
 // CallView is what a call must know about the cluster to take its turn.
 type CallView interface {
 	// HasLeader reports whether there is a leader. Without one, the schedule cannot be changed.
 	HasLeader() bool
-	// CheckLog returns an error that matches schedule.ErrPlainLog while the log must be plain.
+	// CheckLog returns an error that matches schedule.ErrPlainLog while the log must be plain, and ErrStuck while
+	// this member cannot apply the log.
 	CheckLog() error
 	// Busy returns the name of a member that is under maintenance outside of the schedule, or "" if there is none.
 	Busy(ctx context.Context) string
@@ -48,6 +52,7 @@ type Asked struct {
 	// Unscheduled is the work that starts if the schedule cannot contain the task. It may be nil. A call that finds neither a leader nor
 	// an open task starts it at once. Other calls start it after Timing.Abandon without a leader, because tasks continue during an
 	// election, and because an election must not start the waiting calls of all members together.
+	// A member that is stuck starts it at once, because the others already have to do without it.
 	Unscheduled func(ctx context.Context) (*schedulepb.Outcome, error)
 	View        CallView
 	// Waiting is called once for each open task for which the call has to wait. It may be nil.
@@ -69,7 +74,8 @@ func (a *Agent) Call(ctx context.Context, asked Asked) (*schedulepb.Outcome, err
 func (a *Agent) serve(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
 	outcome, err := a.asTask(waiting, number, asked)
 	a.unregister(number)
-	if asked.Unscheduled != nil && waiting.ctx.Err() == nil && (errors.Is(err, ErrNoSchedule) || errors.Is(err, schedule.ErrPlainLog)) {
+	lacksTask := errors.Is(err, ErrNoSchedule) || errors.Is(err, schedule.ErrPlainLog) || errors.Is(err, ErrStuck)
+	if asked.Unscheduled != nil && waiting.ctx.Err() == nil && lacksTask {
 		return asked.Unscheduled(waiting.ctx)
 	}
 	return outcome, err

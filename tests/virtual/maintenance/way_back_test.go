@@ -449,6 +449,25 @@ func TestMemberReturnsFromAStalledWAL(t *testing.T) {
 	})
 }
 
+// A member that is stuck never applies the entry that would open its task, so a defragmentation must not wait for it.
+func TestStuckMemberDefragmentsWithoutATask(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, withoutRecovery())
+		stuck := c.Follower()
+		stuck.FillDisk()
+		if err := writeMebibytes(t, c.Leader(), 8, 2*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := stuck.Client().Defragment(ctx, stuck.ClientURL()); err == nil || ctx.Err() != nil {
+			t.Errorf("the disk has no room for a copy, but the result is %v", err)
+		}
+		stuck.EmptyDisk()
+		c.WaitApplied()
+	})
+}
+
 // The space of a database stays in use while a copy shares its blocks. The member waits until the copy is removed.
 func TestReturnWaitsForACopyThatSharesBlocks(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
