@@ -174,22 +174,42 @@ func (p *floodedCluster) checkIDs() {
 	}
 }
 
-// completeUndo repeats the undo. It must bring all keys back, unless its history is gone, or they do not fit.
+// runUndo begins or continues the undo of the deletion.
+func (p *floodedCluster) runUndo() (code int, output string) {
+	code, output = p.run("undo", fmt.Sprint(p.deletion), "--endpoints", p.leader().ClientURL())
+	p.planned = code != 0 && (p.planned || strings.Contains(output, "The old values are kept"))
+	return code, output
+}
+
+// completeUndo repeats the undo, and follows the status whenever it fills the disks. It must bring all keys back,
+// unless they do not fit. A compaction may only prevent an undo that has not saved its plan yet.
 func (p *floodedCluster) completeUndo() {
-	isCompacted := func() bool { return figuresOf(p.leader()).GetCompactRevision() >= p.deletion }
-	if p.deletion == 0 || isCompacted() {
-		return
-	}
-	code, out := p.run("undo", fmt.Sprint(p.deletion), "--endpoints", p.leader().ClientURL())
-	lacksRoom := !p.enlarges && strings.Contains(out, "space exceeded")
-	if code != 0 && !lacksRoom && !isCompacted() {
-		p.t.Errorf("the undo cannot be completed: %s", out)
-	}
-	if code == 0 {
-		resp, err := p.everyone.Get(p.t.Context(), "data/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-		if err != nil || resp.Count != p.deleted {
-			p.t.Errorf("the undo has not brought %d keys back: %v, %v", p.deleted, resp, err)
+	isLost := func() bool { return !p.planned && figuresOf(p.leader()).GetCompactRevision() >= p.deletion }
+	const attempts = 5
+	for range attempts {
+		if p.deletion == 0 || isLost() { // the first is also the case after the status has advised a deletion
+			return
+		}
+		code, out := p.runUndo()
+		lacksRoom := !p.enlarges && strings.Contains(out, "space exceeded")
+		if code == 0 {
+			p.checkUndone()
+		} else if !lacksRoom && !isLost() {
+			p.t.Errorf("the undo cannot be completed: %s", out)
+		}
+		p.cure("the undo", p.majorityWrites)
+		if !lacksRoom {
+			return
 		}
 	}
-	p.cure("the undo", p.majorityWrites)
+	if p.deletion > 0 {
+		p.t.Errorf("the undo is incomplete after %d attempts:\n%s", attempts, p.ctl("maintenance status"))
+	}
+}
+
+func (p *floodedCluster) checkUndone() {
+	resp, err := p.everyone.Get(p.t.Context(), "data/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	if err != nil || resp.Count != p.deleted {
+		p.t.Errorf("the undo has not brought %d keys back: %v, %v", p.deleted, resp, err)
+	}
 }
