@@ -36,7 +36,8 @@ func (b *Backend) swap(db *dbfile.DB, from string, kind swapKind) error {
 	}
 	file := next.handle
 
-	// 2. Rename it. This is the point of no return: a crash leaves the old file before it, and the new one after it.
+	// 2. Rename it. From here on, this process uses the new file. A crash may leave either one until step 3 has synced
+	// the directory, and both have the same log index.
 	if err := b.renameOver(old, from); err != nil {
 		next.unref()
 		file.unref()

@@ -11,18 +11,15 @@ import (
 // BenchmarkRestore shows the gain.
 func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error) {
 	p, err := plan(options)
-	switch {
-	case err != nil:
-	case options.Move, options.SkipHashCheck:
-		// A file that is moved must not be lost if it is refused. A file without a hash may belong to a running member,
-		// which only its lock shows.
-		err = p.planSnapshot(ctx)
-	default:
-		if err = CheckFormat(options.SnapshotPath); err == nil {
-			return p.runUnchecked(ctx)
-		}
-	}
 	if err != nil {
+		return RestoreResult{}, err
+	}
+	if !options.Move && !options.SkipHashCheck {
+		return p.runUnchecked(ctx)
+	}
+	// A file that is moved must not be lost if it is refused. A file without a hash may belong to a running member,
+	// which only its lock shows. So these are checked first.
+	if err := p.planSnapshot(ctx); err != nil {
 		return RestoreResult{}, err
 	}
 	return p.Run(ctx)
@@ -32,6 +29,9 @@ func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error)
 // in it is the better error to report: it names the user's file instead of the deleted copy, and a full disk does not
 // hide it.
 func (p *RestorePlan) runUnchecked(ctx context.Context) (RestoreResult, error) {
+	if err := CheckFormat(p.options.SnapshotPath); err != nil {
+		return RestoreResult{}, err
+	}
 	result, err := p.Run(ctx)
 	if err != nil && !errors.Is(err, backend.ErrLocked) {
 		if refusal := p.planSnapshot(ctx); refusal != nil && ctx.Err() == nil {

@@ -43,8 +43,9 @@ type sighting struct {
 //	2      12:06   7 min ago     7 min   the last one of its term; the next stamp would make it 18
 //	3      12:23   1 min ago     1 min
 //
-// None of this is replicated, and no decision of apply depends on it. The database has no terms, so the samples that
-// are loaded from it are dated by their stamps. Expired limits the error.
+// None of this is replicated, and no decision of apply depends on it. The database does not store the term of a
+// sample. So after a restart, only the stamps tell the ages, even if they are from different clocks. [Expired] counts a
+// long gap between two stamps as a short one, so that a wrong clock cannot expire much history.
 type Record struct {
 	mu struct {
 		sync.RWMutex

@@ -81,62 +81,91 @@ func (a *Agent) serve(waiting *call, number uint64, asked Asked) (*schedulepb.Ou
 	return outcome, err
 }
 
-// asTask waits until no task is open, opens one for the call, and returns its result.
+// asTask waits until no task is open, opens one for the call, and returns its result. The work does not run here: once
+// this member has applied the task, [Agent.run] finds it in the schedule, and [Agent.execute] calls Asked.Work.
 func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
-	ctx, told := waiting.ctx, uint64(0)
-	var leaderDeadline time.Time // the end of the wait for a leader; see Asked.Unscheduled
+	ctx := waiting.ctx
+	var wait turnWait
 	for {
 		changed := a.cfg.Schedule.Changed()
 		replicated := a.cfg.Schedule.Now()
-		open := replicated.Open
-		// An earlier attempt may have created the task, although its response was lost. If so, the task is still open, or its result has
-		// already been delivered: the agent delivers the result before it closes the task.
-		if a.created(open, number) || len(waiting.result) > 0 {
+		// An earlier attempt may have created the task, although its response was lost. If so, the task is still open,
+		// or its result has already been delivered: the agent delivers the result before it closes the task.
+		if a.created(replicated.Open, number) || len(waiting.result) > 0 {
 			return a.result(waiting, number)
 		}
-		leaderless := !asked.View.HasLeader()
-		if !leaderless || open != nil && leaderDeadline.IsZero() {
-			leaderDeadline = time.Now().Add(a.cfg.Timing.Abandon)
-		}
-		if err := asked.View.CheckLog(); err != nil {
+		isTurn, err := a.checkTurn(ctx, asked, replicated.Open, &wait)
+		if err != nil {
 			return nil, err
 		}
-		switch {
-		case leaderless && (asked.Unscheduled == nil || time.Now().After(leaderDeadline)):
-			return nil, ErrNoSchedule
-		case leaderless, open != nil, asked.View.Busy(ctx) != "":
-			if asked.Waiting != nil && open != nil && told != open.Sequence {
-				told = open.Sequence
-				asked.Waiting(open)
+		if isTurn {
+			err = a.openTask(ctx, asked, number, replicated)
+			if err == nil {
+				return a.result(waiting, number)
 			}
-			if err := a.await(ctx, changed); err != nil {
-				return nil, err
-			}
-			continue
+			err = a.pauseAfter(ctx, err)
+		} else {
+			err = a.await(ctx, changed)
 		}
-		_, err := a.cfg.Schedule.Propose(ctx, &schedulepb.Command{Time: a.cfg.Now().UnixNano(), Action: &schedulepb.Command_Begin{
-			Begin: &schedulepb.Begin{AfterTask: replicated.TaskSequence + 1, Task: &schedulepb.Task{
-				Kind: asked.Kind, Member: a.cfg.Member, Reason: asked.Reason, Call: number, Incarnation: a.cfg.Incarnation,
-			}},
-		}})
-		switch {
-		case err == nil:
-			return a.result(waiting, number)
-		case errors.Is(err, schedule.ErrBusy), errors.Is(err, schedule.ErrStale):
-			// Another task was opened first, or an earlier attempt has created the task after all. The next iteration handles both cases.
-		case errors.Is(err, schedule.ErrPlainLog):
+		if err != nil {
 			return nil, err
-		case ctx.Err() != nil:
-			return nil, ctx.Err()
-		default:
-			select {
-			case <-a.done:
-				return nil, ErrStopping
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			case <-time.After(retryPropose):
-			}
 		}
+	}
+}
+
+// openTask proposes the task of a call to Raft's log. Apply refuses it if another task has been opened since the call
+// has read the schedule.
+func (a *Agent) openTask(ctx context.Context, asked Asked, number uint64, read *schedulepb.State) error {
+	task := &schedulepb.Task{
+		Kind: asked.Kind, Member: a.cfg.Member, Reason: asked.Reason, Call: number, Incarnation: a.cfg.Incarnation,
+	}
+	begin := &schedulepb.Command_Begin{Begin: &schedulepb.Begin{AfterTask: read.TaskSequence + 1, Task: task}}
+	_, err := a.cfg.Schedule.Propose(ctx, &schedulepb.Command{Time: a.cfg.Now().UnixNano(), Action: begin})
+	return err
+}
+
+// turnWait is what a call remembers while it waits for its turn.
+type turnWait struct {
+	told           uint64    // the last task that was passed to Asked.Waiting
+	leaderDeadline time.Time // the end of the wait for a leader; see Asked.Unscheduled
+}
+
+// checkTurn reports whether a call may open its task now. An error means that waiting does not help.
+func (a *Agent) checkTurn(ctx context.Context, asked Asked, open *schedulepb.Task, wait *turnWait) (bool, error) {
+	leaderless := !asked.View.HasLeader()
+	if !leaderless || open != nil && wait.leaderDeadline.IsZero() {
+		wait.leaderDeadline = time.Now().Add(a.cfg.Timing.Abandon)
+	}
+	if err := asked.View.CheckLog(); err != nil {
+		return false, err
+	}
+	if leaderless && (asked.Unscheduled == nil || time.Now().After(wait.leaderDeadline)) {
+		return false, ErrNoSchedule
+	}
+	if open != nil && asked.Waiting != nil && wait.told != open.Sequence {
+		wait.told = open.Sequence
+		asked.Waiting(open)
+	}
+	return !leaderless && open == nil && asked.View.Busy(ctx) == "", nil
+}
+
+// pauseAfter returns nil when a task can be proposed again after a failure, and otherwise the error for the caller.
+func (a *Agent) pauseAfter(ctx context.Context, failure error) error {
+	switch {
+	case errors.Is(failure, schedule.ErrBusy), errors.Is(failure, schedule.ErrStale):
+		return nil // another task was opened first, or an earlier attempt has created the task after all
+	case errors.Is(failure, schedule.ErrPlainLog):
+		return failure
+	case ctx.Err() != nil:
+		return ctx.Err()
+	}
+	select {
+	case <-a.done:
+		return ErrStopping
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(retryPropose):
+		return nil
 	}
 }
 

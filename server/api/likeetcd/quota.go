@@ -83,6 +83,6 @@ func executed(req *pb.TxnRequest, response *pb.TxnResponse) []*pb.RequestOp {
 // RaiseAlarms raises NOSPACE for the commands that had no room, until ctx ends. A later disarm settles such a command.
 func (e *Etcd) RaiseAlarms(ctx context.Context) {
 	for disarms := range routine.Each(ctx, e.overflows) {
-		e.space.Raise(ctx, func() bool { return e.self.Alarms.Disarms() == disarms })
+		e.space.RaiseForQuota(ctx, func() bool { return e.self.Alarms.Disarms() == disarms })
 	}
 }

@@ -9,8 +9,9 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// kvServer is the kvService for callers in this process, which need protobuf messages: locks, elections, and interceptors, which find it
-// in grpc.UnaryServerInfo.Server.
+// kvServer is the kvService for callers in this process, which need protobuf messages: locks, elections, and
+// interceptors, which find it in grpc.UnaryServerInfo.Server. Clients do not reach these four methods, but
+// [kvService.Range], [kvService.Put] and so on; see description.
 type kvServer struct {
 	*kvService
 	kvDefaults

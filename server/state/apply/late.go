@@ -100,7 +100,7 @@ func (l *lateReads) read(w *mvcc.WriteTxn, request *pb.RangeRequest, visit func(
 	if l == nil {
 		return nil
 	}
-	found, err := RangeWithin(context.Background(), writing{w}, request, lateBytes)
+	found, err := rangeWithin(context.Background(), writing{w}, request, lateBytes)
 	if err == nil {
 		visit(found)
 		return nil

@@ -52,13 +52,22 @@ func (l *limited) Range(ctx context.Context, key, end []byte, opt mvcc.RangeOpti
 	return found, err
 }
 
-// Range returns the response to a range request. Only the revision is set in its header.
-func Range(ctx context.Context, r Reader, req *pb.RangeRequest) (*pb.RangeResponse, error) {
-	return RangeWithin(ctx, r, req, 0)
+// Get returns the response to a client's range request. Only the revision is set in its header. The error is a
+// *mvcc.TooLargeError if the pairs need more than maxBytes of memory. 0 means no limit.
+func Get(ctx context.Context, store *mvcc.Store, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
+	found, err := store.Range(ctx, req.Key, rangeEnd(req.RangeEnd), storeOptions(req, maxBytes))
+	if err != nil {
+		return nil, err
+	}
+	return responseOf(found), nil
 }
 
-// RangeWithin is like Range, but returns a *mvcc.TooLargeError if the pairs need more than maxBytes of memory. 0 means no limit.
-func RangeWithin(ctx context.Context, r Reader, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
+// Range is like Get, for a range inside a transaction, and without a limit.
+func Range(ctx context.Context, r Reader, req *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return rangeWithin(ctx, r, req, 0)
+}
+
+func rangeWithin(ctx context.Context, r Reader, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
 	found, err := r.Range(ctx, req.Key, rangeEnd(req.RangeEnd), storeOptions(req, maxBytes))
 	if err != nil {
 		return nil, err
