@@ -176,7 +176,11 @@ func (p *floodedCluster) checkIDs() {
 
 // runUndo begins or continues the undo of the deletion.
 func (p *floodedCluster) runUndo() (code int, output string) {
-	code, output = p.run("undo", fmt.Sprint(p.deletion), "--endpoints", p.leader().ClientURL())
+	words := []string{"undo", fmt.Sprint(p.deletion), "--endpoints", p.leader().ClientURL()}
+	code, output = p.run(words...)
+	if strings.Contains(output, "add --force") { // no key is left by which to recognize the cluster
+		code, output = p.run(append(words, "--force")...)
+	}
 	p.planned = code != 0 && (p.planned || strings.Contains(output, "The old values are kept"))
 	return code, output
 }
