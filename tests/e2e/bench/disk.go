@@ -108,9 +108,12 @@ func (b *bench) withMember(ctx context.Context, server contender, create func(*c
 }
 
 func (b *bench) restoreAndSave(ctx context.Context, server contender, store diskStore) error {
-	restore := func(c *cluster) error {
-		return b.besideCopy(server, "snapshot restore"+store.label, store.full, b.fileBytes, func() error { return b.restore(ctx, c, store.full) })
+	timed := func() error { return b.restoreAside(ctx, server, store.full, filepath.Join(b.dir, "restored")) }
+	err := b.besideCopy(server, "snapshot restore"+store.label, store.full, b.fileBytes, timed)
+	if err = errors.Join(err, os.RemoveAll(filepath.Join(b.dir, "restored"))); err != nil {
+		return err
 	}
+	restore := func(c *cluster) error { return b.restore(ctx, c, store.full) }
 	return b.withMember(ctx, server, restore, func(c *cluster, client *clientv3.Client) error {
 		hash := func() error { return hashKV(ctx, c, client) }
 		if err := b.besideCopy(server, "endpoint hashkv"+store.label, store.full, b.fileBytes, hash); err != nil {
@@ -198,11 +201,17 @@ func (c *cluster) save(ctx context.Context, file string) error {
 	return runTool(ctx, c.server.tool(), "--endpoints", c.endpoints[0], "snapshot", "save", file)
 }
 
-// restore creates the data directory of the only member of c.
+// restoreAside restores a snapshot with the server's own tool, into a directory that no member uses.
+func (b *bench) restoreAside(ctx context.Context, server contender, file, dir string) error {
+	return runTool(ctx, b.offlineTool(server), "snapshot", "restore", file, "--data-dir", dir)
+}
+
+// restore creates the data directory of the only member of c. It uses etcdutl for both servers. After a restore by
+// upkeepctl, the member would begin with a compaction, which would run during the measurement.
 func (b *bench) restore(ctx context.Context, c *cluster, file string) error {
-	tool, name := b.offlineTool(c.server), memberName(0)
-	return runTool(ctx, tool, "snapshot", "restore", file, "--data-dir", filepath.Join(c.dir, name), "--name", name,
-		"--initial-cluster", name+"="+c.peers[0], "--initial-advertise-peer-urls", c.peers[0])
+	name := memberName(0)
+	return runTool(ctx, b.etcdutl, "snapshot", "restore", file, "--data-dir", filepath.Join(c.dir, name),
+		"--name", name, "--initial-cluster", name+"="+c.peers[0], "--initial-advertise-peer-urls", c.peers[0])
 }
 
 func runTool(ctx context.Context, tool string, args ...string) error {

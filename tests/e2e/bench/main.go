@@ -51,7 +51,8 @@ type options struct {
 	verbose   bool
 	listNeeds bool
 	fanOut    fanOut
-	// scenarios selects the scenarios of the row overload. memberBytes is the memory of a member there and in cloud.
+	// scenarios selects the scenarios of the rows overload and modest. memberBytes is the memory of a member in the
+	// rows overload and cloud.
 	scenarios   *regexp.Regexp
 	memberBytes int64
 	// Each of the loads of the row sustained lasts for sustainFor.
@@ -66,7 +67,8 @@ type options struct {
 type contender struct {
 	name    string
 	command []string
-	ours    bool // the server is Upkeep, with its own flags and services
+	wrapper []string // a command that runs the server, or nil
+	ours    bool     // the server is Upkeep, with its own flags and services
 }
 
 var (
@@ -100,8 +102,9 @@ round of a row takes about:
   kept          a minute: compactions of 10,000 revisions among 10,000 keys, and among --keys
   toll          --warmup, four times --duration, and 20 s: the rate of writers that never pause,
                 during a compaction and a defragmentation
-  modest        twelve times --warmup and --duration, and a minute: maintenance under a light load,
-                also with slow syncs (needs strace) and beside busy loops
+  modest        five times --warmup and --duration, and 15 s, for each of --scenarios: maintenance
+                under a light load, "plain", with "syncs of 10 ms" (needs strace), and beside
+                "4 busy loops"; also the single passes over the data that no task can avoid
   sick          two minutes: the failures of a client with all endpoints, while one member of three
                 is killed or frozen, or its disk hangs or is slow; needs strace and root
   tests         half a minute: a program's tests with a cluster, Upkeep's in virtual time
@@ -140,7 +143,8 @@ func parseOptions(args []string) (*options, error) {
 	memory := f.String("member-memory", "1GiB",
 		"memory of each member in the rows cloud and overload; the latter has 300,000 keys per GiB")
 	o.scenarios = regexp.MustCompile("")
-	f.Func("scenarios", "scenarios of the row overload, as a regular expression (default all)", scenarioFlag(&o.scenarios))
+	f.Func("scenarios", "scenarios of the rows overload and modest, as a regular expression (default all)",
+		scenarioFlag(&o.scenarios))
 	o.operations = regexp.MustCompile("")
 	f.Func("operations", "operations of the row wide, as a regular expression such as '^lease.*gRPC' (default all)",
 		scenarioFlag(&o.operations))
@@ -344,7 +348,7 @@ func (o *options) wants(row string) bool { return slices.Contains(o.rows, row) }
 // needs returns the names of etcd's programs that the rows need.
 func (o *options) needs() []string {
 	programs := []string{"etcd"}
-	if o.wants("disk") || o.wants("wide") {
+	if o.wants("disk") || o.wants("modest") || o.wants("wide") {
 		programs = append(programs, "etcdctl")
 	}
 	if slices.ContainsFunc([]string{"backup", "disk", "waits", "modest", "wide"}, o.wants) {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -76,7 +77,7 @@ func (c *cluster) startMember(i int, state string) (*subprocess.Process, error) 
 	for i, peer := range c.peers {
 		members = append(members, memberName(i)+"="+peer)
 	}
-	name, program := memberName(i), c.server.command
+	name, program := memberName(i), slices.Concat(c.server.wrapper, c.server.command)
 	args := append(program[1:len(program):len(program)],
 		"--name", name, "--data-dir", filepath.Join(c.dir, name),
 		"--listen-client-urls", c.endpoints[i], "--advertise-client-urls", c.endpoints[i],

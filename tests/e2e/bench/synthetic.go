@@ -3,8 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 
@@ -19,7 +19,7 @@ import (
 type synthetic struct {
 	keys, revisions int
 	valueBytes      int
-	random          bool // all values consist of the same random bytes, instead of zeros
+	random          bool // each value consists of new random bytes, instead of zeros
 }
 
 // Consecutive puts write keys that are syntheticStep apart. Because this number is a prime, the puts visit every key
@@ -30,14 +30,15 @@ const syntheticStep = 7_368_787
 func (s synthetic) changes(yield func(key, value []byte) bool) {
 	const first = 2 // revision of the first change to a store
 	name, value := []byte(keyName("many", 0)), make([]byte, s.valueBytes)
-	if s.random {
-		rand.Read(value)
-	}
+	noise := rand.NewChaCha8([32]byte{})
 	digits := name[len(name)-10:]
 	for n := range s.revisions {
 		place, round := n%s.keys, n/s.keys
 		for i, rest := len(digits)-1, place*syntheticStep%s.keys; i >= 0; i, rest = i-1, rest/10 {
 			digits[i] = byte('0' + rest%10)
+		}
+		if s.random {
+			_, _ = noise.Read(value) // never fails
 		}
 		kv := mvccpb.KeyValue{
 			Key: name, Value: value,

@@ -27,8 +27,11 @@ const (
 
 // Generator produces the writes of one seed. It belongs to one goroutine.
 type Generator struct {
+	// Values returns the next value. By default, all values are parts of 2 MB of noise. That is fast, but a compressor
+	// finds these parts again.
+	Values func(size int) string
+
 	rng   *rand.Rand
-	noise string // values are parts of it
 	limit int64
 
 	// The seed chooses these properties of the data.
@@ -61,12 +64,14 @@ var packedFill = [Kinds]float64{0.85, 0.8, 0.8, 0.65, 0.85, 0.6}
 // New returns a generator whose current data stays below about dataBytes. No value exceeds an eighth of this size.
 func New(seed uint64, dataBytes int64) *Generator {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	noise := make([]byte, 2*largest)
-	for i := range noise {
-		noise[i] = byte(rng.Uint32())
+	bytes := make([]byte, 2*largest)
+	for i := range bytes {
+		bytes[i] = byte(rng.Uint32())
 	}
+	noise := string(bytes)
 	return &Generator{
-		rng: rng, noise: string(noise), limit: dataBytes, objectSizes: objectSizes[seed%Kinds],
+		Values: func(size int) string { return noise[rng.IntN(largest):][:size] },
+		rng:    rng, limit: dataBytes, objectSizes: objectSizes[seed%Kinds],
 		packedFill: packedFill[seed%Kinds],
 		hotSizes:   sizes{smallest, []float64{50, 1000, 10_000}[rng.IntN(3)]}, objectShare: 0.2 + 0.5*rng.Float64(),
 	}
@@ -144,7 +149,7 @@ func (g *Generator) add(w *Write) {
 // put adds a put to w, and returns its size in the database.
 func (g *Generator) put(w *Write, key string, s sizes) int64 {
 	size := min(int64(s.from*math.Pow(s.to/s.from, g.rng.Float64())), g.limit/groups)
-	w.ops = append(w.ops, clientv3.OpPut(key, g.noise[g.rng.IntN(largest):][:size]))
+	w.ops = append(w.ops, clientv3.OpPut(key, g.Values(int(size))))
 	w.Bytes += size + overhead
 	return size + overhead
 }
