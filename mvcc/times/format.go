@@ -13,8 +13,8 @@ import (
 
 // The times are in the bucket upkeep. Each value is a list of signed varints, followed by its CRC-32, big endian:
 //
-//	times/ + uint64   level, span, span, ...       a chunk; the number is its first revision
-//	times/head        index, term, second, span    the head
+//	times/ + uint64   level, span, span, ...                a chunk; the number is its first revision
+//	times/head        index, term, second, foreign, span    the head
 //
 // A span is four numbers: First - the Last of the span before it, Last - First, From - the To of the span before it,
 // and To - From. A chunk that cannot be decoded costs only its times.
@@ -22,7 +22,7 @@ import (
 var headKey = []byte(schema.UpkeepTimesHead)
 
 func (h head) encode() []byte {
-	b := appendNumbers(make([]byte, 0, 48), int64(h.index), int64(h.term), h.second)
+	b := appendNumbers(make([]byte, 0, 48), int64(h.index), int64(h.term), h.second, h.foreign)
 	return appendSum(appendSpan(b, h.newest, Span{}))
 }
 
@@ -99,8 +99,8 @@ func load(scan revision.Scan, current int64) (state, error) {
 	start, end := schema.NumberedRange(schema.UpkeepTimes)
 	err := scan(schema.Upkeep, start, end, func(k, v []byte) error {
 		if bytes.Equal(k, headKey) {
-			if numbers, spans := decode(v, 3); len(spans) == 1 {
-				s.head = head{uint64(numbers[0]), uint64(numbers[1]), numbers[2], spans[0]}
+			if numbers, spans := decode(v, 4); len(spans) == 1 {
+				s.head = head{uint64(numbers[0]), uint64(numbers[1]), numbers[2], numbers[3], spans[0]}
 			}
 			return nil
 		}

@@ -23,6 +23,8 @@ type Entry struct {
 	Stamp int64
 	// Before and After are the revisions of the store before and after the entry.
 	Before, After int64
+	// IsForeign means that the entry has replaced the pairs with some that may come from another history.
+	IsForeign bool
 }
 
 // Record has the times of a store, and keeps them in its database. Only the apply goroutine changes it. Any goroutine
@@ -51,6 +53,7 @@ type chunk struct {
 type head struct {
 	index, term uint64 // of the last entry; 0 until the first stamp
 	second      int64  // its time, or 0 if it has none
+	foreign     int64  // see Table
 	newest      Span   // zero if there is none
 }
 
@@ -164,7 +167,7 @@ func appendReplacing(ops, more []backend.Op) []backend.Op {
 }
 
 func (s *state) table(after int64) Table {
-	t := Table{Current: s.current}
+	t := Table{Current: s.current, foreign: s.head.foreign}
 	for _, c := range s.chunks {
 		if c.spans[len(c.spans)-1].Last > after {
 			t.Spans = append(t.Spans, c.spans...)
@@ -188,6 +191,9 @@ func (s *state) add(e Entry) (ops []backend.Op, changed bool) {
 		return ops, false
 	}
 	h.index, h.term, h.second = e.Index, e.Term, second
+	if e.IsForeign {
+		h.foreign = e.After
+	}
 	if e.After != e.Before && second != 0 {
 		ops = append(ops, s.push(Span{First: e.Before + 1, Last: e.After, From: second, To: second})...)
 	}

@@ -22,6 +22,8 @@ type Table struct {
 	Spans []Span
 	// Current is the revision of the store.
 	Current int64
+	// foreign is the revision up to which the pairs in the store may come from another history; see origin.go.
+	foreign int64
 }
 
 // FromProto returns the table in the response of a member.

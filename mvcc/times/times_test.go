@@ -232,7 +232,7 @@ func TestBefore(t *testing.T) {
 		{setBack, 150, "=2"}, {setBack, 300, "it was 2, and then 4"}, {setBack, 550, "=4"},
 		{wasAhead, 150, "one of 2..5"}, {wasAhead, 300, "=15"},
 	} {
-		rev, err := Table{c.spans, 15}.Before(time.Unix(c.at, 0), time.Unix(now, 0))
+		rev, err := Table{Spans: c.spans, Current: 15}.Before(time.Unix(c.at, 0), time.Unix(now, 0))
 		got := fmt.Sprint("=", rev)
 		if err != nil {
 			got = err.Error()

@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -142,4 +143,23 @@ func TestTimesOutlastRecoveries(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestKeysOfAnotherHistoryHaveNoTimes(t *testing.T) {
+	other := filepath.Join(t.TempDir(), "other.db")
+	asOperator(t, func(t *testing.T, o operator) { o.does("put a other", "snapshot save "+other) })
+	for _, name := range []string{other, "keys.yaml"} {
+		asOperator(t, func(t *testing.T, o operator) {
+			o.saves("keys.yaml", "a: other")
+			own := o.writesAt("put a own")
+			o.restoresOnline(name)
+			later := o.writesAt("put a later", "snapshot save s.db")
+			for _, line := range []string{"inspect key a", "inspect key a --data-dir s.db"} {
+				o.sees(line, exitOK, later)
+				if _, out, _ := o.run(line); strings.Contains(out, own) {
+					t.Errorf("after a restore of %s, %s shows the time of another write:\n%s", name, line, out)
+				}
+			}
+		})
+	}
 }

@@ -22,6 +22,18 @@ func (o operator) copiesMember(to string) {
 	m.Restart()
 }
 
+// restoresOnline confirms the online restore of a source with its hash.
+func (o operator) restoresOnline(name string) {
+	o.t.Helper()
+	_, _, asked := o.run("restore --online " + name)
+	_, hash, _ := strings.Cut(asked, "add --confirm ")
+	if hash == "" {
+		_, status, _ := o.run("snapshot status " + name)
+		hash, _, _ = strings.Cut(status, ",")
+	}
+	o.does("restore --online " + name + " --confirm " + hash)
+}
+
 func TestEachCommandAcceptsEachSource(t *testing.T) {
 	backups := t.TempDir()
 	asOperator(t, func(t *testing.T, o operator) {
@@ -37,13 +49,8 @@ func TestEachCommandAcceptsEachSource(t *testing.T) {
 			o.sees("inspect key a --prefix --data-dir "+name, exitOK, "REVISION")
 			o.does(fmt.Sprintf("restore --from %s --data-dir r%d", name, i), fmt.Sprint("diff r", i),
 				fmt.Sprintf("snapshot restore %s --data-dir s%d", name, i), fmt.Sprint("diff s", i), "put b 1")
-			_, _, asked := o.run("restore --online " + name)
-			_, hash, _ := strings.Cut(asked, "add --confirm ")
-			if hash == "" {
-				_, status, _ := o.run("snapshot status " + name)
-				hash, _, _ = strings.Cut(status, ",")
-			}
-			o.does("restore --online "+name+" --confirm "+hash, "diff "+name)
+			o.restoresOnline(name)
+			o.does("diff " + name)
 		}
 	}, cluster.Configure(func(c *config.Config) { c.Upkeep.BackupTo = backups }))
 }

@@ -93,7 +93,7 @@ func (v *values) changes(all []index.Change) (changes []*inspectpb.Change, err e
 			c.RemovedBy = 0
 		}
 		change := &inspectpb.Change{Revision: c.Rev.Main, Sub: c.Rev.Sub, Deletion: c.Deletion, RemovedBy: c.RemovedBy}
-		change.WrittenFrom, change.WrittenTo = v.times.Of(c.Rev.Main)
+		change.WrittenFrom, change.WrittenTo = v.times.OfPair(c.Rev.Main)
 		found, err := v.ReadChange(c.Rev, c.Deletion, func(kv *mvccpb.KeyValue) {
 			change.CreateRevision, change.Version, change.Lease = kv.CreateRevision, kv.Version, kv.Lease
 			change.ValueBytes = int64(len(kv.Value))
