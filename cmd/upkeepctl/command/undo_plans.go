@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/internal/undo"
+	"github.com/upkeep-kv/upkeep/internal/cmdline"
 	"github.com/upkeep-kv/upkeep/internal/vfs"
 )
 
@@ -57,12 +58,17 @@ func (u *undoRun) undoRevisions(ctx context.Context) error {
 		return u.undoWithCache(ctx)
 	}
 	old, err := undo.OpenPlan(u.plan)
-	if err == nil {
+	isPlan := err == nil
+	if isPlan {
 		old.Close()
 	} else if info, _ := os.Stat(u.plan); info != nil && (info.Size() > 0 || !info.Mode().IsRegular()) {
 		return fmt.Errorf("%w; --plan replaces only a plan", err)
 	}
 	plan, err := u.newPlan(ctx, u.plan)
+	if isPlan && errors.Is(err, rpctypes.ErrCompacted) { // the file does not say whether it is for these revisions
+		return fmt.Errorf("the state before revision %d has been compacted; to use the old values in the plan, run %s",
+			u.first, cmdline.Ctl("undo --plan", u.plan))
+	}
 	if err != nil {
 		return u.explainCompaction(ctx, err)
 	}

@@ -39,6 +39,7 @@ func TestEditedPlan(t *testing.T) {
 		if info, err := os.Stat("p"); err != nil || (info.Mode().Perm() != 0o600 && runtime.GOOS != "windows") {
 			t.Errorf("others may read the plan: %v, %v", info, err)
 		}
+		o.sees("undo 5..7 --plan p", exitError, "undo --plan p")
 		plan := o.reads("p")
 		o.saves("p", strings.Replace(plan, `"c" was`, `"c" is`, 1))
 		o.sees("undo --plan p", exitError, "line 5 is malformed")
