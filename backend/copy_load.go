@@ -41,7 +41,7 @@ func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 	return moved, err
 }
 
-// writePages sends the new pages of the loader to the disk. An idle member reads the next chunk meanwhile.
+// writePages sends the new pages of the loader to the disk. A spare processor reads the next chunk meanwhile.
 func (c *copier) writePages() error {
 	write := c.loader.Take()
 	return c.beside.Do(func() error {
