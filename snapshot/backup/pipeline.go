@@ -35,7 +35,11 @@ func (o *Object) writeCompressed(store io.Writer, g *pace.Governor, write func(*
 	stored := newChecksum(store)
 	storing := overlap.NewWriter(stored, g.HasSpareProcessor)
 	// zstd must start no goroutines of its own, because the processors are shared with requests.
-	z, err := zstd.NewWriter(storing, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true))
+	//
+	// Its default level needs 60 % more CPU time. That saves 1 % of the space for the data of the row modest, and 5 %
+	// for a history of Kubernetes. It saves much more only if values repeat megabytes apart.
+	z, err := zstd.NewWriter(storing,
+		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true), zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {
 		return err
 	}
