@@ -141,7 +141,7 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 		Image: image,
 	}
 	if shared := p.transport.config.SharedReserve; shared != nil && image == "" {
-		header.SharedReserveBytes = shared(p.id)
+		header.SharedReserveBytes = shared(ctx, p.id)
 	}
 	conn, err := p.transport.dial(p.route.urls(), p.id)
 	if err != nil {
