@@ -71,7 +71,7 @@ func TestFull(t *testing.T) {
 	page.Click(".history button", "Show how to recover")
 	page.See("so all members refuse writes")
 	page.Wait("the state of the full member",
-		`[...document.querySelectorAll("td")].some((c) => c.textContent === "▲ NOSPACE")`)
+		`[...document.querySelectorAll("td .alarm")].some((c) => c.textContent === "▲ NOSPACE")`)
 	page.Focus(".problem button")
 	page.Press("Enter")
 	command(page, "maintenance run recover")
