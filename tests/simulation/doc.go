@@ -109,7 +109,6 @@
 //	UPKEEP_TEST_SEED=198 go test ./tests/simulation -run TestSimulation -days 365 -timeout 1h
 //
 // Days and years are left out with -short, and by `make simulate`. With the race detector, only long runs have them.
-// `make replay` runs them, but not exactly: they need the garbage collector, which depends on real time.
 //
 // # Invariants
 //
@@ -154,11 +153,13 @@
 //
 // # What a seed repeats
 //
-// A seed determines the configuration and the steps. With Go's ordinary runtime, it does not determine the order of goroutines
-// that are ready at the same moment, so two runs with the same seed soon differ. `make replay SEED=7` and `make simulate` build this
-// package with a changed runtime, in which the seed determines every event; see tests/support/replay.
+// A seed determines the configuration and the steps. With Go's ordinary runtime, it does not determine the order of
+// goroutines that are ready at the same moment, so two runs with the same seed soon differ. The gate,
+// `make replay SEED=7` and `make simulate` build this package with a changed runtime, in which the seed determines
+// every event; see tests/support/replay.
 //
-// Without them, a rare failure may need several runs:
+// Runs with the race detector, with UPKEEP_TEST_SECONDS or with UPKEEP_TEST_SEED use the ordinary runtime. A rare
+// failure that only they show may need several runs:
 //
 //	UPKEEP_TEST_SEED=1234 go test ./tests/simulation -count=20
 //
@@ -168,5 +169,5 @@
 //	UPKEEP_HISTORY=<directory> go test ./tests/support/linearizability -run '^TestHistory$'
 //
 // -run TestSimulation/day selects the runs of one kind. UPKEEP_TEST_SECONDS sets for how long the test tries new seeds.
-// The test prints the totals at the end.
+// Such a search prints the totals at the end.
 package simulation

@@ -3,7 +3,8 @@
 // In a synctest bubble, time is virtual, but Go's runtime still leaves much to chance: which goroutine runs next, which case of a select is taken,
 // which of two timers fires first, the order of a map, and the moment at which a goroutine is preempted. [Build] compiles the simulation with a few
 // edits to the runtime, which take all these choices from one seeded generator (overlay.go). [Program.Run] starts a process for each run, with one
-// processor, without the garbage collector, and without any timer in real time. The simulation seeds crypto/rand itself.
+// processor, and without any timer in real time. Even the moments of garbage collections follow from the seed. The
+// simulation seeds crypto/rand itself.
 //
 // The edits are applied to the files of the installed Go, in an overlay of the build. No other program is built with them.
 //

@@ -40,6 +40,9 @@ var edits = []edit{
 	{"runtime/select.go", "// lock all the channels involved in the select", "replayOrder(scases, pollorder, lockorder)"},
 	// A run in which all goroutines are blocked ends at once. Go would wait for calls from C, which never come.
 	{"runtime/proc.go", "if !iscgo && cgoHasExtraM && ", "if "},
+	// The garbage collector runs only while the bubble waits for its clock, and leaves no work in the background.
+	{"runtime/synctest.go", "traceBlockSynctest, 0)\n\t\tlock(", "traceBlockSynctest, 0); replayCollect()\n\t\tlock("},
+	{"runtime/mgcscavenge.go", "(s *scavengerState) wake() {", "(s *scavengerState) wake() { if true { return }"},
 	// The order of a map does not depend on the addresses in its keys.
 	{"internal/runtime/maps/map.go", "typ.Hasher(", "replayHash(typ, "},
 	{"internal/runtime/maps/table.go", "typ.Hasher(", "replayHash(typ, "},

@@ -66,9 +66,13 @@ func TestReplay(t *testing.T) {
 	// The two runs compete for the processors, and only one of them records a page.
 	t.Run("a seed determines every event", func(t *testing.T) {
 		hashes := map[string]bool{}
-		for _, seed := range []uint64{1, 2, 3, 15, 30} { // swarms, an operator in a panic, and a calm run with --join
+		// Swarms, an operator in a panic, a calm run with --join, a day and a year.
+		for _, seed := range []uint64{1, 2, 3, 15, 30, 197, 198} {
 			dir := t.TempDir()
-			options := []Options{{Events: filepath.Join(dir, "1")}, {Events: filepath.Join(dir, "2"), Page: filepath.Join(dir, "page")}}
+			options := []Options{
+				{Long: true, Events: filepath.Join(dir, "1")},
+				{Long: true, Events: filepath.Join(dir, "2"), Page: filepath.Join(dir, "page")},
+			}
 			events := make([]Events, len(options))
 			var runs sync.WaitGroup
 			for i, o := range options {

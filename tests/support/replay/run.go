@@ -23,7 +23,7 @@ type Options struct {
 	Page      string // the recording
 	LastEvent int    // if not 0, the run saves the page after this number of events, and ends
 	Artifacts string // a directory for the history of the clients, if it has a violation
-	// Long allows a day or a year, which is skipped otherwise. Such a run takes minutes, and cannot be repeated exactly.
+	// Long allows a day or a year, which is skipped otherwise. Such a run can take minutes.
 	Long bool
 }
 
@@ -59,8 +59,8 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 		fmt.Sprint("-test.short=", !o.Long))
 	run.Cancel = func() error { return run.Process.Signal(syscall.SIGQUIT) } // prints the stacks
 	run.WaitDelay = 5 * time.Second
-	// The directories of the members have relative paths, which are the same in every run. A run needs up to 1 GB.
-	// Only a long or endless one reaches the limit, at which the garbage collector starts.
+	// The directories of the members have relative paths, which are the same in every run. The changed runtime starts
+	// the garbage collector. The limit for the memory is for a run that allocates without end.
 	run.Dir, run.Env = dir, []string{
 		"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTMPDIR=.", "TMPDIR=.",
 		fmt.Sprint(SeedVariable, "=", plan.Seed), OnlyVariable + "=" + formatParts(plan.Only),
