@@ -17,10 +17,10 @@
 //	})
 //	result, err := plan.Run(ctx)
 //
-// Plan checks all preconditions and changes nothing. For revision 850 it would return an error, because the snapshot
+// [Plan] checks all preconditions and changes nothing. For revision 850 it would return an error, because the snapshot
 // has only revisions 900 to 1200. Run builds the member in /var/lib/m1/restore.part and, as its last step, renames it
 // to /var/lib/m1/member. After a crash, the member is therefore either missing or complete, and a second run starts
-// over. Restore does the work of both, and is faster, because it checks only the copy of the snapshot.
+// over. [Restore] does the work of both, and is faster, because it checks only the copy of the snapshot.
 //
 // A restore keeps the keys with their history, the leases, users, roles and alarms. It starts a new Raft log, and
 // replaces the members; their IDs and that of the cluster follow from the peer URLs and the cluster token. Clients must

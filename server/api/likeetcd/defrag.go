@@ -166,7 +166,7 @@ type defragResult struct {
 	err      error
 }
 
-// Defragment passes a call to Defragmentations. It does not wait for other members.
+// Defragment passes a call to [Etcd.Defragmentations]. It does not wait for other members.
 func (e *Etcd) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
 	call := defragCall{result: make(chan defragResult, 1)}
 	if values := metadata.ValueFromIncomingContext(ctx, config.DefragTimeKey); len(values) > 0 {
