@@ -43,9 +43,9 @@ type chunk struct {
 // If its commit fails, the changes of clients are committed without it, and a smaller chunk is tried later.
 func (b *Backend) BackgroundPiece(ctx context.Context, ops []Op) (done int, err error) {
 	for failures, pause := 0, minBackoff; ; failures, pause = failures+1, min(2*pause, maxBackoff) {
-		w, size := &backgroundWrite{chunk: &chunk{ops: ops, failures: failures}}, b.sizes.file.Load()
+		w, size := &backgroundWrite{chunk: &chunk{ops: ops, failures: failures}}, b.sizes.last().file
 		worked, err := b.pipeline.writeBackground(ctx, w)
-		grown := err == nil && b.sizes.file.Load() > size
+		grown := err == nil && b.sizes.last().file > size
 		if grown && w.chunk.splits {
 			b.repack(ctx)
 		}
@@ -93,10 +93,10 @@ func (b *Backend) cutChunks(tx *bolt.Tx, j *job) error {
 
 // chunkBytes returns the size of the pages that the next chunk may rewrite.
 func (b *Backend) chunkBytes() int64 {
-	file := b.sizes.file.Load()
-	most := max(leastChunkBytes, file/chunksInFile)
-	if quota := b.cfg.Quota(); file < quota { // beyond the quota, small chunks would only delay the recovery
-		most = min(most, reserve.Chunk(quota-file+b.sizes.reusable()))
+	last := b.sizes.last()
+	most := max(leastChunkBytes, last.file/chunksInFile)
+	if quota := b.cfg.Quota(); last.file < quota { // beyond the quota, small chunks would only delay the recovery
+		most = min(most, reserve.Chunk(quota-last.file+last.reusable()))
 	}
 	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
 		onDisk := reserve.Chunk(free)

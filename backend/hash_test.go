@@ -39,10 +39,10 @@ func testSlowHash(t *testing.T) {
 		}
 		copied = true
 		synctest.Wait() // until the reaper has closed the transactions that the copy has released
-		before := b.sizes.held.Load()
+		before := b.sizes.last().held
 		rewrite()
 		rewrite()
-		if more := b.sizes.held.Load() - before; more >= 1<<20 {
+		if more := b.sizes.last().held - before; more >= 1<<20 {
 			t.Errorf("during the hash, bbolt could not reuse %d more bytes than before it", more)
 		}
 	}}, 1000)

@@ -36,14 +36,17 @@ func (b *Backend) quotaHeadroom() int64 {
 
 // unused returns the part of the quota that writes can still fill, including the reserve.
 func (b *Backend) unused() int64 {
-	return b.cfg.Quota() - b.sizes.file.Load() + b.sizes.reusable() - pageFactor*b.pipeline.pendingBytes.Load()
+	last := b.sizes.last()
+	return b.cfg.Quota() - last.file + last.reusable() - pageFactor*b.pipeline.pendingBytes.Load()
 }
 
 // ReusableBytes returns the size of the free pages that writes can probably use before the file has to grow.
-func (b *Backend) ReusableBytes() int64 { return b.sizes.reusable() }
+func (b *Backend) ReusableBytes() int64 { return b.sizes.last().reusable() }
 
 // ReusableOnDisk is like ReusableBytes, but leaves out the pages that are holes.
-func (b *Backend) ReusableOnDisk() int64 { return max(0, b.sizes.reusable()-b.sizes.holes.Load()) }
+func (b *Backend) ReusableOnDisk() int64 {
+	return max(0, b.sizes.last().reusable()-b.sizes.holes.Load())
+}
 
 // nextReserve returns the reserve for a task that begins now. It leaves half of the unused space to writes. Otherwise,
 // each compaction of a nearly full database would stop them.
@@ -62,7 +65,7 @@ func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
 		// bbolt reuses a page only in the second commit after the one that has freed it. Near the quota, writes may
 		// need the pages earlier.
 		for range 2 {
-			if ctx.Err() == nil && b.sizes.held.Load() > b.quotaHeadroom() {
+			if ctx.Err() == nil && b.sizes.last().held > b.quotaHeadroom() {
 				_, _ = b.Background(ctx, nil) // the committer reports errors
 			}
 		}
@@ -75,7 +78,7 @@ func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
 // pages. It reports false if this is still so after maxWait, or when ctx ends. It does not wait if the file is
 // already too large for the write, because free pages would not change that, or if commits fail.
 func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, maxWait time.Duration) bool {
-	for b.freeing.Load() > 0 && b.quotaHeadroom() < bytes && b.sizes.file.Load()+bytes < b.cfg.Quota() {
+	for b.freeing.Load() > 0 && b.quotaHeadroom() < bytes && b.sizes.last().file+bytes < b.cfg.Quota() {
 		if b.Err() != nil {
 			break
 		}
@@ -92,8 +95,9 @@ func (b *Backend) CommitSoon() { b.pipeline.dueBy(time.Now().Add(defaultInterval
 // CommitNear begins a commit if the pages for the pending changes may take the file to the given size. QuotaBytes
 // counts only their keys and values until then. CommitNear does not wait for the commit.
 func (b *Backend) CommitNear(fileBytes int64) {
-	growth := pageFactor*b.pipeline.pendingBytes.Load() - b.sizes.free.Load()
-	if growth > 0 && b.sizes.file.Load()+growth >= fileBytes {
+	last := b.sizes.last()
+	growth := pageFactor*b.pipeline.pendingBytes.Load() - last.free
+	if growth > 0 && last.file+growth >= fileBytes {
 		b.pipeline.hurry()
 	}
 }

@@ -44,20 +44,34 @@ func (s Sizes) FreeOnDisk() int64 { return max(0, s.File-s.Live()-s.Holes) }
 
 // sizeGauges are written by the committer and may be read by any goroutine.
 type sizeGauges struct {
-	file, inUse, free, freed atomic.Int64
-	held                     atomic.Int64 // not in use, but still needed by a view
-	state                    atomic.Int64 // see StateBytes
-	mapped                   atomic.Int64 // see MapBytes
-	// gaps is the part of free that was left when the file last grew. Large values need consecutive pages, so these
-	// pages were of no use.
-	gaps atomic.Int64
+	// committed is replaced as a whole, so that no reader combines the sizes of two commits, or of two files.
+	committed atomic.Pointer[committedSizes]
+	state     atomic.Int64 // see StateBytes
 
 	holes      atomic.Int64
 	makesHoles bool // set by Open
 }
 
+// committedSizes are the sizes of the file after one commit.
+type committedSizes struct {
+	file, inUse, free, freed int64
+	held                     int64 // not in use, but still needed by a view
+	mapped                   int64 // see MapBytes
+	// gaps is the part of free that was left when the file last grew. Large values need consecutive pages, so these
+	// pages were of no use.
+	gaps int64
+}
+
+// last returns the sizes as of the last commit. They are zero until a file is open.
+func (s *sizeGauges) last() committedSizes {
+	if sizes := s.committed.Load(); sizes != nil {
+		return *sizes
+	}
+	return committedSizes{}
+}
+
 // reusable returns the size of the free pages that new data can probably use.
-func (s *sizeGauges) reusable() int64 { return s.free.Load() - s.gaps.Load() }
+func (s committedSizes) reusable() int64 { return s.free - s.gaps }
 
 // measureHoles sets holes from the file of the newest state, because they outlast a restart.
 func (s *sizeGauges) measureHoles(newest *sharedTx) {
@@ -89,22 +103,27 @@ func accountsOf(shared *sharedTx) pageAccounts {
 // count as in use until the next transaction, as in etcd, because the previous state must survive
 // until the new one is durable.
 func (s *sizeGauges) set(shared *sharedTx, a pageAccounts, freed int64) {
-	gaps := a.free * a.pageSize
-	if before := s.file.Swap(shared.tx.Size()); freed == 0 || shared.tx.Size() <= before { // freed is 0 for a new file
-		gaps = min(gaps, s.gaps.Load())
+	before := s.last()
+	next := &committedSizes{
+		file:   shared.tx.Size(),
+		inUse:  (boltfile.MetaPages + a.reachable + freed) * a.pageSize,
+		free:   a.free * a.pageSize,
+		freed:  freed * a.pageSize,
+		held:   (a.total - boltfile.MetaPages - a.reachable - a.free) * a.pageSize,
+		mapped: int64(shared.handle.db.MaxSize),
+		gaps:   a.free * a.pageSize,
 	}
-	s.gaps.Store(gaps)
-	s.mapped.Store(int64(shared.handle.db.MaxSize))
-	s.inUse.Store((boltfile.MetaPages + a.reachable + freed) * a.pageSize)
-	s.free.Store(a.free * a.pageSize)
-	s.freed.Store(freed * a.pageSize)
-	s.held.Store((a.total - boltfile.MetaPages - a.reachable - a.free) * a.pageSize)
+	if freed == 0 || next.file <= before.file { // freed is 0 for a new file
+		next.gaps = min(next.gaps, before.gaps)
+	}
+	s.committed.Store(next)
 }
 
 // Sizes returns the sizes as of the last commit. It only reads atomic variables.
 func (b *Backend) Sizes() Sizes {
+	last := b.sizes.last()
 	return Sizes{
-		File: b.sizes.file.Load(), InUse: b.sizes.inUse.Load(), Freed: b.sizes.freed.Load(),
+		File: last.file, InUse: last.inUse, Freed: last.freed,
 		Pending: b.pipeline.pendingBytes.Load(), OpenReadTxs: b.views.Load(),
 		Holes: b.sizes.holes.Load(), MakesHoles: b.sizes.makesHoles,
 	}
@@ -113,11 +132,12 @@ func (b *Backend) Sizes() Sizes {
 // QuotaBytes returns the size that the file will have when all pending changes are written. This
 // is the size that the quota limits.
 func (b *Backend) QuotaBytes() int64 {
-	return b.sizes.file.Load() + max(0, b.pipeline.pendingBytes.Load()-b.sizes.free.Load())
+	last := b.sizes.last()
+	return last.file + max(0, b.pipeline.pendingBytes.Load()-last.free)
 }
 
 // MapBytes returns the size of the memory map, beyond which the current file cannot grow.
-func (b *Backend) MapBytes() int64 { return b.sizes.mapped.Load() }
+func (b *Backend) MapBytes() int64 { return b.sizes.last().mapped }
 
 // Fields returns the size of the file and of the part that is in use, under the names that they have in etcd's log.
 func (s Sizes) Fields() []zap.Field {

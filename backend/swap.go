@@ -113,7 +113,7 @@ func (b *Backend) switchTo(next *sharedTx, kind swapKind, syncErr error) {
 	old := b.current
 	b.current = next.handle
 	b.lastFailure = failedCommit{}
-	b.origin.Store(b.Origin().next(kind, b.sizes.file.Load(), next.tx.Size()))
+	b.origin.Store(b.Origin().next(kind, b.sizes.last().file, next.tx.Size()))
 	b.install(next)
 	durable, _ := b.Durable()
 	if syncErr == nil || next.index < durable {
