@@ -8,6 +8,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/cluster/health"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/support/lone"
 )
@@ -33,27 +34,49 @@ func TestWhyAMemberIsUnhealthy(t *testing.T) {
 	})
 }
 
+// interruptedFigures returns the figures of a member with history. The first time that they are read, meanwhile runs
+// after the sizes have been taken.
+func interruptedFigures(t *testing.T, m *lone.Member, meanwhile func()) *memberFigures {
+	for range 100 {
+		m.Put("k", strings.Repeat("v", 10_000))
+	}
+	m.Flush()
+	me, whileMeasuring := m.Self, func() {}
+	me.Space = quota.NewDiskSpace(t.TempDir(), "", func(dir string) (int64, error) {
+		whileMeasuring()
+		return lone.AmpleDisk(dir)
+	}, me.Logger)
+	me.Space.Open(me.Backend, me.DiskNeeds, false)
+	whileMeasuring = sync.OnceFunc(meanwhile)
+	idle := &Executor{View: newView(me), Agent: &maintenance.Agent{}, defrag: &defragmenter{self: me}}
+	return &memberFigures{self: me, executor: idle}
+}
+
+// With the sizes of its old file, an idle member would be defragmented a second time.
+func TestDefragmentationEndsWhileFiguresAreRead(t *testing.T) {
+	withMember(t, func(t *testing.T, m *lone.Member) {
+		var figures *memberFigures
+		figures = interruptedFigures(t, m, func() { figures.executor.defrag.running.Add(-1) })
+		figures.executor.defrag.running.Add(1)
+		during, _, _ := figures.readDatabase()
+		after, _, _ := figures.readDatabase()
+		if during.Busy == "" || after.Busy != "" {
+			t.Errorf("the member is busy with %q, and then with %q", during.Busy, after.Busy)
+		}
+	})
+}
+
 // With the new compacted revision and the old sizes, a follower would seem to have nothing to gain, and the leader
 // would be defragmented before it.
 func TestCompactionWhileFiguresAreRead(t *testing.T) {
 	withMember(t, func(t *testing.T, m *lone.Member) {
-		for range 100 {
-			m.Put("k", strings.Repeat("v", 10_000))
-		}
-		m.Flush()
-		me, whileMeasuring := m.Self, func() {}
-		me.Space = quota.NewDiskSpace(t.TempDir(), "", func(dir string) (int64, error) {
-			whileMeasuring()
-			return lone.AmpleDisk(dir)
-		}, me.Logger)
-		me.Space.Open(me.Backend, me.DiskNeeds, false)
-		whileMeasuring = sync.OnceFunc(m.Compact)
-		during, _, compacting := readDatabase(me, newView(me))
-		after, _, compactingAfter := readDatabase(me, newView(me))
+		figures := interruptedFigures(t, m, m.Compact)
+		during, _, compacting := figures.readDatabase()
+		after, _, compactingAfter := figures.readDatabase()
 		if during.InUse <= after.InUse || compactingAfter {
 			t.Fatalf("the compaction did not run between the reads: %v, and then %v", during, after)
 		}
-		if during.CompactRevision != me.Store.Revision() || !compacting {
+		if during.CompactRevision != m.Self.Store.Revision() || !compacting {
 			t.Errorf("the figures have the compacted revision %d and the earlier sizes, but compacting is %v",
 				during.CompactRevision, compacting)
 		}
