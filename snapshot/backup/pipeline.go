@@ -38,8 +38,10 @@ func (o *Object) writeCompressed(store io.Writer, g *pace.Governor, write func(*
 	//
 	// Its default level needs 60 % more CPU time. That saves 1 % of the space for the data of the row modest, and 5 %
 	// for a history of Kubernetes. It saves much more only if values repeat megabytes apart.
-	z, err := zstd.NewWriter(storing,
-		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true), zstd.WithEncoderLevel(zstd.SpeedFastest))
+	//
+	// The fastest level finds few repetitions in text such as hex or base64, and would store such blocks as they are.
+	z, err := zstd.NewWriter(storing, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true),
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true))
 	if err != nil {
 		return err
 	}
