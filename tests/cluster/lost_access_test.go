@@ -50,7 +50,8 @@ var (
 	openMethods = []string{"Authenticate", "AuthStatus"}
 	// methodsOfAnyUser need no role, with the requests of this test.
 	methodsOfAnyUser = []string{
-		"LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Alarm", "Status",
+		"LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Alarm",
+		"Status", "Times",
 	}
 )
 
