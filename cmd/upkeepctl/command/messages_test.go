@@ -19,7 +19,7 @@ import (
 var printedCommand = regexp.MustCompile("`(?:upkeepctl|etcdctl) [^`\n]*`")
 
 // onlyLogged matches the files whose messages end a start or the process, and never reach upkeepctl.
-var onlyLogged = regexp.MustCompile(`server/(config|cluster/(boot|selfcheck|joining))/|executor/initial_check`)
+var onlyLogged = regexp.MustCompile(`server/(config|cluster/(boot|selfcheck|joining|responder))/|initial_check`)
 
 // Each command in a message of a member or of upkeepctl follows the rules of package cmdline, and has only subcommands
 // and flags that exist. With -v, the test lists them.
