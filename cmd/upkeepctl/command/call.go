@@ -48,7 +48,7 @@ func (c *connector) whenConnected(cmd *cobra.Command, do func(*clientv3.Client, 
 
 // callAt calls ask with a client for the given endpoints, within the command timeout.
 func (c *connector) callAt(cmd *cobra.Command, endpoints []string, ask func(context.Context, *clientv3.Client) error) error {
-	client, err := c.clientFor(cmd, endpoints)
+	client, err := c.clientFor(endpoints)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func (a *app) connectLeader(cmd *cobra.Command) (*clientv3.Client, error) {
 		return client, nil // the call will explain why no member answers
 	}
 	closeClient(client)
-	return a.clientFor(cmd, []string{best})
+	return a.clientFor([]string{best})
 }
 
 // leaderAt returns the endpoint of the leader, without waiting for the answers of other members. If there is no leader,

@@ -136,7 +136,7 @@ func newCheckDatascale(a *app) *cobra.Command {
 	cmd.RunE = f.run(a, "etcdctl del --prefix %[1]s", func(client *clientv3.Client, load workload) error {
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
-		before, err := a.residentBytes(ctx, cmd, client.Endpoints()[0])
+		before, err := a.residentBytes(ctx, client.Endpoints()[0])
 		if err != nil {
 			return fmt.Errorf("failed to read process_resident_memory_bytes: %w", err)
 		}
@@ -148,7 +148,7 @@ func newCheckDatascale(a *app) *cobra.Command {
 		if m.failed != nil {
 			return m.failed
 		}
-		after, unknown := a.residentBytes(ctx, cmd, client.Endpoints()[0])
+		after, unknown := a.residentBytes(ctx, client.Endpoints()[0])
 		stop() // the first signal ends only the writing; the next one ends the program
 		if err := f.cleanUp(cmd.Context(), a, client); err != nil {
 			return err
@@ -275,7 +275,7 @@ func (a *app) write(ctx context.Context, cmd *cobra.Command, endpoints []string,
 	m := &measured{texts: map[string]int{}}
 	pool := make([]*clientv3.Client, clients)
 	for i := range pool {
-		client, err := a.clientFor(cmd, endpoints)
+		client, err := a.clientFor(endpoints)
 		if err != nil {
 			m.failed = err
 			return m
@@ -323,7 +323,7 @@ func offer(ctx context.Context, keys chan<- string, pairs, rate int, prefix stri
 }
 
 // residentBytes returns the resident memory of a member's process, as reported by its metrics.
-func (a *app) residentBytes(ctx context.Context, cmd *cobra.Command, endpoint string) (float64, error) {
+func (a *app) residentBytes(ctx context.Context, endpoint string) (float64, error) {
 	spec, err := a.clientSpec([]string{endpoint})
 	if err != nil {
 		return 0, err

@@ -58,7 +58,7 @@ process ends with exit code 0. It does not join the cluster again by itself.`,
 			}
 			id := status.Header.GetMemberId()
 			if status.IsLearner { // not every learner accepts changes of the membership
-				others, err := a.clientOfOthers(ctx, cmd, client, id)
+				others, err := a.clientOfOthers(ctx, client, id)
 				if err != nil {
 					return nil, err
 				}
@@ -73,7 +73,7 @@ process ends with exit code 0. It does not join the cluster again by itself.`,
 }
 
 // clientOfOthers returns a client of all voters except one member.
-func (a *app) clientOfOthers(ctx context.Context, cmd *cobra.Command, client *clientv3.Client, except uint64) (*clientv3.Client, error) {
+func (a *app) clientOfOthers(ctx context.Context, client *clientv3.Client, except uint64) (*clientv3.Client, error) {
 	list, err := client.MemberList(ctx)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (a *app) clientOfOthers(ctx context.Context, cmd *cobra.Command, client *cl
 	if len(urls) == 0 {
 		return nil, errors.New("no other member has published its client URLs")
 	}
-	return a.clientFor(cmd, urls)
+	return a.clientFor(urls)
 }
 
 func newMemberAdd(a *app) *cobra.Command {
@@ -217,7 +217,7 @@ func newMoveLeader(a *app) *cobra.Command {
 		defer closeClient(client)
 		ctx, cancel := a.timeout(cmd)
 		defer cancel()
-		leader, id, err := a.leaderAmong(ctx, cmd, client)
+		leader, id, err := a.leaderAmong(ctx, client)
 		if err != nil {
 			return err
 		}
@@ -237,11 +237,11 @@ func newMoveLeader(a *app) *cobra.Command {
 
 // leaderAmong returns a client for the endpoint of the leader, and the leader's ID. Only the leader can transfer
 // leadership. Members that do not answer are skipped.
-func (a *app) leaderAmong(ctx context.Context, cmd *cobra.Command, client *clientv3.Client) (*clientv3.Client, uint64, error) {
+func (a *app) leaderAmong(ctx context.Context, client *clientv3.Client) (*clientv3.Client, uint64, error) {
 	short, cancel := context.WithTimeout(ctx, a.opts.dialTimeout)
 	defer cancel()
 	endpoint := cmp.Or(leaderAt(short, client), client.Endpoints()[0])
-	leader, err := a.clientFor(cmd, []string{endpoint})
+	leader, err := a.clientFor([]string{endpoint})
 	if err != nil {
 		return nil, 0, err
 	}

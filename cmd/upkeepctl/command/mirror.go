@@ -86,7 +86,7 @@ func (a *app) makeMirror(cmd *cobra.Command, destination string, f *mirrorFlags)
 	there.opts.insecureTransport, there.opts.insecureSkipVerify = f.dest.insecureTransport, false
 	there.opts.user, there.opts.password, there.opts.token = f.dest.user, f.dest.password, ""
 	there.opts.endpoints = endpoints.Source{} // the certificate of the destination is for its own name
-	dest, err := there.clientFor(cmd, []string{destination})
+	dest, err := there.clientFor([]string{destination})
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (a *app) snapshotSource(cmd *cobra.Command) (*clientv3.Client, error) {
 		return nil, fail(exitInterrupted, err)
 	}
 	fmt.Fprintf(a.err, "Saving from %s (member %x)\n", source.Endpoint, source.Status.Header.GetMemberId())
-	return a.clientFor(cmd, []string{source.Endpoint})
+	return a.clientFor([]string{source.Endpoint})
 }
 
 // warnWithoutLeader prints a warning if the source of a snapshot reports that it has no leader.
