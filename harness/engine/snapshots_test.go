@@ -28,10 +28,11 @@ func withSnapshot(t *testing.T) *engine.Cluster {
 // TestInterruptedRestore checks that the members get their data although the caller has given up.
 func TestInterruptedRestore(t *testing.T) {
 	c := withSnapshot(t)
+	path := c.SnapshotFile(t.Context(), "snapshot")
 	_, err := c.Command(t.Context(), func(ctx context.Context) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
-		return c.RestoreAll(ctx, c.SnapshotFile(t.Context(), "snapshot"), 0)
+		return c.RestoreAll(ctx, path, 0)
 	})
 	if Do(t, c, "restart 1"); Count(t, Connect(t, c), "saved") != 1 {
 		t.Errorf("the key is lost: %v", err)
