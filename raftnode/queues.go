@@ -71,6 +71,19 @@ func isLarge(m *raftpb.Message) bool { return IsBulk(m) && bytesOf(m.Entries) > 
 
 // deliver queues a message from another member. It blocks while the queue is full.
 func (q *loopQueues) deliver(ctx context.Context, m *raftpb.Message) error {
+	if m.GetType() != raftpb.MsgProp {
+		return q.enqueue(ctx, m)
+	}
+	// Members of 0.13.0 forward an alarm together with writes. Its disarm would overtake it if it waited with them.
+	for _, part := range separateAlarms(m) {
+		if err := q.enqueue(ctx, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (q *loopQueues) enqueue(ctx context.Context, m *raftpb.Message) error {
 	if !IsBulk(m) {
 		return send(ctx, q.life, q.inbox, m)
 	}

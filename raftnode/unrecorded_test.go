@@ -199,6 +199,31 @@ func TestAlarmsAreForwardedSeparately(t *testing.T) {
 	}
 }
 
+// A member of the previous release ships an alarm together with writes. Its later disarm must not overtake that alarm.
+func TestAlarmsOfOneMemberKeepTheirOrder(t *testing.T) {
+	encode := func(action pb.AlarmRequest_AlarmAction) *raftpb.Entry {
+		data, err := (&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: action}}).MarshalVT()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &raftpb.Entry{Data: data}
+	}
+	write, alarm, disarm := &raftpb.Entry{}, encode(pb.AlarmRequest_ACTIVATE), encode(pb.AlarmRequest_DEACTIVATE)
+	q := newLoopQueues(&lifetime{})
+	for _, entries := range [][]*raftpb.Entry{{write, alarm}, {disarm}} {
+		if err := q.deliver(t.Context(), &raftpb.Message{Type: raftpb.MsgProp.Enum(), Entries: entries}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var overtaking []*raftpb.Entry
+	for len(q.inbox) > 0 {
+		overtaking = append(overtaking, (<-q.inbox).Entries...)
+	}
+	if !slices.Equal(overtaking, []*raftpb.Entry{alarm, disarm}) || len(q.bulk) != 1 {
+		t.Errorf("%v overtake %d messages with writes", overtaking, len(q.bulk))
+	}
+}
+
 // After a change of leader, an alarm still overtakes the writes that were lost together with it.
 func TestLostAlarmGoesFirst(t *testing.T) {
 	write, alarm, waiting := &proposal{id: 1, clients: true}, &proposal{id: 2}, &proposal{id: 3, clients: true}
