@@ -33,9 +33,9 @@ func (h *historyHasher) add(r record) {
 		h.with = &with
 		return
 	}
-	h.without.add(r.k, r.v, r.rev, r.deletion)
+	h.without.add(r)
 	if h.with != nil {
-		h.with.add(r.k, r.v, r.rev, r.deletion)
+		h.with.add(r)
 	}
 }
 

@@ -60,6 +60,7 @@ func (v *checkedView) chunk(h *historyReader, tolerant bool, fn func(record) err
 	err := h.chunk(v.View, (*backend.View).ScanValues, func(r record) error {
 		if found == nil {
 			found = v.sums.Next(r.k, r.v)
+			r.crc = v.sums.CRC()
 		}
 		if found != nil && !tolerant {
 			return errStop

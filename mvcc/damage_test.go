@@ -6,8 +6,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -123,6 +125,27 @@ func TestEveryReaderFindsDamage(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A hash reuses the CRCs of the check. It must still be that of the bytes in the file, also where the check fails or
+// has ended, so that it differs from the hashes of the other members.
+func TestHashCoversDamagedBytes(t *testing.T) {
+	c := filled(t)
+	c.damageLeaf(flipValue)
+	table := crc32.MakeTable(crc32.Castagnoli)
+	want := crc32.Checksum(schema.Key.Bytes(), table)
+	view := c.backend.View()
+	err := view.Scan(nil, nil, func(k, v []byte) error {
+		want = crc32.Update(want, table, slices.Concat(k, v))
+		return nil
+	})
+	view.Close()
+	must(t, err)
+	got, err := c.HashKV(t.Context(), 0)
+	must(t, err)
+	if got.Hash != want || c.backend.Damage() == nil {
+		t.Errorf("the hash is %d, want %d; the backend knows of %v", got.Hash, want, c.backend.Damage())
 	}
 }
 

@@ -19,6 +19,7 @@ type record struct {
 	k, v     []byte
 	rev      revision.Revision
 	deletion bool
+	crc      uint32 // the CRC-32C of v if a check has computed it, or else 0
 }
 
 func parseRecord(k, v []byte) (record, error) {
@@ -26,7 +27,7 @@ func parseRecord(k, v []byte) (record, error) {
 	if err != nil {
 		return record{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	return record{k, v, rev, deletion}, nil
+	return record{k: k, v: v, rev: rev, deletion: deletion}, nil
 }
 
 // historyReader reads a range of revisions in chunks, oldest first. Each chunk may come from another view. While a view

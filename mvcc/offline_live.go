@@ -130,7 +130,7 @@ func (f *File) hash(ctx context.Context, rev, floor int64, wanted func(key []byt
 	hash := newHasher(rev, floor, hashFilter{}) // the scan below leaves out the compacted changes
 	err = f.each(ctx, nil, func(n int, r record) error {
 		if r.rev.Main > floor || live.has(n) {
-			hash.add(r.k, r.v, r.rev, r.deletion)
+			hash.add(r)
 		}
 		return nil
 	})

@@ -134,7 +134,7 @@ func exercises() []exercise {
 	}, {
 		name:      "10-hashkv",
 		pkg:       "mvcc",
-		functions: []string{"(*hasher).add"},
+		functions: []string{"(*hasher).includes"},
 		uses:      []string{"hasher"},
 		properties: []property{
 			{promise: "the hash is that of etcd, before and after a compaction", test: "TestScripts/compaction"},

@@ -15,6 +15,7 @@ type Cursor struct {
 	// block and at are the position of the next entry. The tail counts as the last block.
 	block, at int
 	isDeleted func(revision.Revision) bool // set when a change is first missing
+	crc       uint32                       // see CRC
 }
 
 // Cursor returns a cursor at the first change.
@@ -64,7 +65,11 @@ func (c *Cursor) Check(rev revision.Revision, deletion bool, value []byte) error
 // take compares a change with the next entry, and moves past that entry.
 func (c *Cursor) take(want Entry, deletion bool, value []byte) error {
 	c.at++
-	if Of(want.rev, deletion, value) != want {
+	crc := crcOf(deletion, value)
+	if !deletion {
+		c.crc = crc
+	}
+	if crc&sumMask != want.sum {
 		return fmt.Errorf("revision %v does not match its checksum", want.rev)
 	}
 	return nil
@@ -72,6 +77,7 @@ func (c *Cursor) take(want Entry, deletion bool, value []byte) error {
 
 // Next checks the next entry of bucket `key`, and that no change before it is missing.
 func (c *Cursor) Next(k, v []byte) error {
+	c.crc = 0
 	rev, deletion, err := revision.ParseKey(k)
 	if err != nil {
 		return err
@@ -89,6 +95,10 @@ func (c *Cursor) Next(k, v []byte) error {
 	}
 	return fmt.Errorf("revision %v was never written", rev)
 }
+
+// CRC returns the CRC-32C of the value that was last passed to Next, whether or not it has matched. It returns 0 if
+// Next has not computed it.
+func (c *Cursor) CRC() uint32 { return c.crc }
 
 // End checks that no further change up to a main revision is missing.
 func (c *Cursor) End(main int64) error {

@@ -29,11 +29,18 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Of returns the entry for a change. value is the encoded pair.
 func Of(rev revision.Revision, deletion bool, value []byte) Entry {
+	return Entry{rev, crcOf(deletion, value) & sumMask}
+}
+
+// sumMask selects the bits of a CRC that the table keeps.
+const sumMask = 1<<24 - 1
+
+func crcOf(deletion bool, value []byte) uint32 {
 	start := uint32(0)
 	if deletion {
 		start = 1
 	}
-	return Entry{rev, crc32.Update(start, castagnoli, value) & (1<<24 - 1)}
+	return crc32.Update(start, castagnoli, value)
 }
 
 // Deletions returns a function that reports whether a compaction deletes a change. The revisions in the calls of that
