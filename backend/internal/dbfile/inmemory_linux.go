@@ -17,26 +17,25 @@ var filtered = sync.OnceValue(func() bool {
 	return mode != 0
 })
 
-// inMemory reports whether a part of a memory map, of at most warmerBytes, is completely in the
-// kernel's page cache. Asking the kernel takes a fraction of the time needed to read the pages. If
-// a seccomp filter is active, inMemory does not ask, and returns false.
+// bytesInMemory returns how many of the first bytes of a part of a memory map are in the kernel's page cache. The part
+// has at most warmerBytes. Asking the kernel takes a fraction of the time needed to read the pages. If a seccomp filter
+// is active, bytesInMemory does not ask, and returns 0.
 // BenchmarkFile/new/hash/warm in package backend shows the gain.
-func inMemory(address, size uintptr) bool {
+func bytesInMemory(address, size uintptr) uintptr {
 	if filtered() {
-		return false
+		return 0
 	}
 	const leastPage = 4096
 	var pages [warmerBytes/leastPage + 1]byte
 	page := uintptr(unix.Getpagesize())
-	end := address + size
-	address -= address % page
-	if _, _, err := unix.Syscall(unix.SYS_MINCORE, address, end-address, uintptr(unsafe.Pointer(&pages))); err != 0 {
-		return false
+	start, end := address-address%page, address+size
+	if _, _, err := unix.Syscall(unix.SYS_MINCORE, start, end-start, uintptr(unsafe.Pointer(&pages))); err != 0 {
+		return 0
 	}
-	for _, state := range pages[:(end-address+page-1)/page] {
+	for i, state := range pages[:(end-start+page-1)/page] {
 		if state&1 == 0 {
-			return false
+			return max(start+uintptr(i)*page, address) - address
 		}
 	}
-	return true
+	return size
 }

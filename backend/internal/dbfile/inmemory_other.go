@@ -2,5 +2,5 @@
 
 package dbfile
 
-// inMemory always returns false, because this system cannot tell whether a part of a memory map is in memory.
-func inMemory(uintptr, uintptr) bool { return false }
+// bytesInMemory always returns 0, because this system cannot tell whether a part of a memory map is in memory.
+func bytesInMemory(uintptr, uintptr) uintptr { return 0 }

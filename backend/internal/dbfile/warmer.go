@@ -27,6 +27,9 @@ type warmer struct {
 	end  uint64 // the first page after those that were read ahead
 	buf  []byte
 
+	// The bytes in [cachedFrom, cachedTo) of the file were in memory when the warmer last asked.
+	cachedFrom, cachedTo uint64
+
 	// reach is set if a Prefetcher loads the leaves. The warmer then reads only large values.
 	reach func(key []byte)
 }
@@ -123,7 +126,7 @@ func (w *warmer) read(from, to uint64) {
 	w.end = max(w.end, to)
 	for at, end := from*w.pageSize, to*w.pageSize; at < end; at += warmerBytes {
 		size := min(warmerBytes, end-at)
-		if w.base != 0 && inMemory(w.base+uintptr(at), uintptr(size)) {
+		if w.inMemory(at, size) {
 			continue
 		}
 		if w.buf == nil {
@@ -133,4 +136,15 @@ func (w *warmer) read(from, to uint64) {
 			return // the scan will get the same error
 		}
 	}
+}
+
+// inMemory reports whether a part of the file is in the page cache. It also asks about the bytes after this part, where
+// the next values probably are, because a system call for each value would take a tenth of the time of a hash.
+func (w *warmer) inMemory(at, size uint64) bool {
+	if w.base != 0 && (at < w.cachedFrom || at+size > w.cachedTo) {
+		window := min(warmerBytes, w.pages*w.pageSize-at)
+		w.cachedFrom = at
+		w.cachedTo = at + uint64(bytesInMemory(w.base+uintptr(at), uintptr(window)))
+	}
+	return w.cachedFrom <= at && at+size <= w.cachedTo
 }
