@@ -21,6 +21,7 @@ func TestRestsUnderLightLoad(t *testing.T) {
 		"a busy follower":  {func(g *Governor) { g.Wrote(lightPerSecond+100, 0) }, false},
 		"a second job":     {func(g *Governor) { g.jobs.Add(1) }, false},
 		"a shared process": {func(g *Governor) { g.ownProcess = false }, false},
+		"reads from disk":  {func(g *Governor) { g.diskReads.changed.Store(true) }, false},
 		"a limit for CPU":  {func(g *Governor) { g.cpuLimit = &cpuLimit{read: func() bool { return true }} }, false},
 	} {
 		virtual.Test(t, func(t *testing.T) {
@@ -29,7 +30,8 @@ func TestRestsUnderLightLoad(t *testing.T) {
 			g.ownProcess, g.hasProcessors = true, false
 			g.cpuLimit.read = func() bool { return false }
 			g.load()
-			time.Sleep(time.Second) // the time over which the rates are measured, and the job's first chunk
+			time.Sleep(time.Second)                       // the time over which the rates are measured, and the job's first chunk
+			g.diskReads.recent(func() int64 { return 0 }) // instead of the reads of the test's own process
 			g.Begin()
 			g.End()
 			test.load(g)

@@ -2,12 +2,11 @@ package dbfile
 
 import (
 	"os"
-	"sync/atomic"
-	"time"
 
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/pace"
 )
 
 // ColdReads keeps reads that need the disk from delaying other requests.
@@ -19,30 +18,14 @@ import (
 //
 // BenchmarkFile/large/get/cold in package backend counts the page faults that remain.
 type ColdReads struct {
-	next   atomic.Int64 // the time of the next sample, in Unix nanoseconds
-	blocks atomic.Int64 // the result of blocksRead at the last sample
-	cold   atomic.Bool  // set if that result differed from the one before
+	disk pace.DiskReads
 }
-
-const coldSampleInterval = time.Second
 
 // Load prepares the read of some keys, if the pages of the bucket's file may not be in memory.
 func (c *ColdReads) Load(bucket *bolt.Bucket, file *os.File, keys ...[]byte) {
-	if bucket.Tx().Size() >= boltfile.LargeBytes && c.isCold(blocksRead) {
+	if bucket.Tx().Size() >= boltfile.LargeBytes && c.disk.Recent() {
 		for _, key := range keys {
 			boltfile.LoadPath(bucket, file, key)
 		}
 	}
-}
-
-// isCold reports whether the result of count has changed between its last two samples.
-func (c *ColdReads) isCold(count func() int64) bool {
-	next := c.next.Load() // first, or a concurrent sample would look like a clock that was set back
-	now := time.Now().UnixNano()
-	due := now >= next || now < next-int64(coldSampleInterval) // the clock may have been set back
-	if due && c.next.CompareAndSwap(next, now+int64(coldSampleInterval)) {
-		blocks := count()
-		c.cold.Store(c.blocks.Swap(blocks) != blocks)
-	}
-	return c.cold.Load()
 }

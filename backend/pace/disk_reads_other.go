@@ -1,6 +1,6 @@
 //go:build !unix
 
-package dbfile
+package pace
 
 // blocksRead has no result on this system.
 func blocksRead() int64 { return 0 }

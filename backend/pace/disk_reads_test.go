@@ -1,4 +1,4 @@
-package dbfile
+package pace
 
 import (
 	"testing"
@@ -7,23 +7,23 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-func TestColdReadsFollowTheDisk(t *testing.T) {
+func TestDiskReadsFollowTheDisk(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var c ColdReads
+		var reads DiskReads
 		blocks, samples := int64(0), 0
 		expect := func(when string, want bool) {
 			t.Helper()
-			if got := c.isCold(func() int64 { samples++; return blocks }); got != want {
-				t.Errorf("%s: cold is %v", when, got)
+			if got := reads.recent(func() int64 { samples++; return blocks }); got != want {
+				t.Errorf("%s: recent is %v", when, got)
 			}
 		}
 		expect("before the first read", false)
 		blocks += 8
 		expect("before the next sample", false)
-		time.Sleep(coldSampleInterval)
+		time.Sleep(diskSampleInterval)
 		expect("after a read", true)
 		expect("until the next sample", true)
-		time.Sleep(coldSampleInterval)
+		time.Sleep(diskSampleInterval)
 		expect("after an interval without reads", false)
 		if samples != 3 {
 			t.Errorf("there were %d samples in two intervals, want 3", samples)
