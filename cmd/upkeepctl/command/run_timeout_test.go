@@ -137,6 +137,7 @@ func TestTimeoutOfARunThatWaits(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1), cluster.Upkeep(func(u *config.Upkeep) { u.Settle = time.Hour }))
 		m := c.Leader()
 		c.Put("k", strings.Repeat("v", 1<<20)) // an empty database has nothing to copy
+		time.Sleep(time.Second)                // until the value is in the file
 		m.Stall(stall.Copy, time.Hour)
 		defer m.EndStalls()
 		_, err := m.UpkeepClient().Run(t.Context(), &upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
