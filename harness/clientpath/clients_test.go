@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/harness/verbs"
 	"github.com/upkeep-kv/upkeep/harness/virtualtime"
 	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // unanswered checks that a client gets no answer.
@@ -72,6 +73,7 @@ func TestCrashOfSharedClient(t *testing.T) {
 }
 
 func TestIsolatedClient(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	// The limit is less than two TTLs, so time jumps.
 	c, other := Start(t, func(s *engine.Settings) { FrozenPatiently(s); s.LongestAdvance = 15 * time.Second })

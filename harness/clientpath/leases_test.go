@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	. "github.com/upkeep-kv/upkeep/tests/support/enginetest"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // keepAlive writes a key with a lease that the client keeps alive, and returns once the first renewal has been answered.
@@ -57,6 +58,7 @@ func keepAliveFor(t *testing.T, client *clientv3.Client, key string, ttl int64) 
 // TestClientMovesAfterKill kills the only member to which a client was connected. The client must keep its lease through another member.
 // When the client ends, the lease must expire.
 func TestClientMovesAfterKill(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	c, _ := Start(t, FrozenPatiently)
 	client := ConnectTo(t, c, 1)
@@ -129,9 +131,7 @@ func TestLeaseDuringOutage(t *testing.T) {
 // TestPersistentClient lets a client try to renew its lease for longer than the clock follows real time. A new leader
 // gives each lease a whole TTL, so the client keeps it.
 func TestPersistentClient(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	c, _ := Start(t, FrozenLikeEtcd)
 	Do(t, c, "lead 1")
@@ -159,9 +159,7 @@ func TestPersistentClient(t *testing.T) {
 // TestClientTriesInOneStream lets a client send renewals for two TTLs to a member that does not read them, as npm's
 // etcd3 does. The clock must follow real time until the client gives up.
 func TestClientTriesInOneStream(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	const ttl = 5
 	c, _ := Start(t, FrozenLikeEtcd)

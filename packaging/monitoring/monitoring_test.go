@@ -20,6 +20,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -184,6 +185,7 @@ var (
 
 // TestMetricsExist checks that members expose every metric and label that an alert or a panel uses.
 func TestMetricsExist(t *testing.T) {
+	longrun.Only(t)
 	type use struct{ where, text string } // text contains labels as placeholders, such as {{instance}}
 	var uses []use
 	var queries []query

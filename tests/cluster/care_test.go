@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -80,9 +81,7 @@ func TestLostVoterIsReplaced(t *testing.T) {
 
 // One of three machines is lost, and there is no standby. A new machine, started with the same command, takes its place.
 func TestNewMachineReplacesLostOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined(), cluster.LongRun())
 		c.Put("k", "v")
@@ -163,9 +162,7 @@ func TestStandbyDiesDuringReplacement(t *testing.T) {
 
 // Voters that return in time are not replaced, however often they are down. The clock of the leader makes no difference.
 func TestVoterReturnsInTime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		c.AddMember(true)
@@ -251,9 +248,7 @@ func TestWantedVotersChange(t *testing.T) {
 
 // An operator replaces a voter by hand. The cluster must not remove another one in between.
 func TestOperatorReplacesVoter(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		wantVoters(t, c, 3)

@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -45,6 +46,7 @@ func TestSingleMemberRestarts(t *testing.T) {
 // With a retention of one hour, older revisions are compacted and newer ones are kept, across a leader change and a
 // restart of every member.
 func TestOneHourOfHistory(t *testing.T) {
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Retention(time.Hour), cluster.Heartbeat(5*time.Second))
 		start := time.Now()

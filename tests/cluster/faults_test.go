@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -205,9 +206,7 @@ func TestFlippedBitInTheLog(t *testing.T) {
 }
 
 func TestVerbsOfMaintenance(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second))
 		for i := range 50 {

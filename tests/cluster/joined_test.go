@@ -19,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -82,9 +83,7 @@ func TestEmptiedDiskJoinsAgain(t *testing.T) {
 
 // A machine that starts with an old copy of its disk joins again, too.
 func TestOldDiskJoinsAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")
@@ -142,9 +141,7 @@ func TestMoreMachinesJoin(t *testing.T) {
 
 // The machines are started one after the other, with long pauses. None of them founds a cluster alone.
 func TestMachinesStartLate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined(), cluster.LongRun())
 		for _, m := range c.Members() {

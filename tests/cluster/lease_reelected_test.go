@@ -9,12 +9,14 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // A lease is renewed at another leader until its first deadline has passed. When the first leader returns to its
 // office, no member may report this deadline.
 func TestTimeToLiveAfterReelection(t *testing.T) {
+	longrun.Only(t)
 	for _, how := range []string{"transfer", "partition", "pause", "stalled applier"} {
 		t.Run(how, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -26,9 +27,7 @@ func (v *victim) Fatalf(format string, args ...any) {
 func (v *victim) Fatal(args ...any) { v.Fatalf("%s", fmt.Sprint(args...)) }
 
 func TestMisuseIsExplained(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	kill := func(members []*cluster.Member) {
 		for _, m := range members {
 			m.Kill()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -68,9 +69,7 @@ func TestOneFullMemberStopsWrites(t *testing.T) {
 
 // Puts stay fast when ten thousand leases expire at the same moment.
 func TestManyLeasesExpireAtOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		const count = 10_000
 		c := cluster.Start(t, cluster.Members(1))

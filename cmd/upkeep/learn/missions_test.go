@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/course/labs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // attempt is what a learner does in a mission. goals has the resulting mark of each goal in lab.GoalList, with "-"
@@ -161,7 +162,8 @@ func severalAtOnce() (run func(func()), wait func()) {
 }
 
 // TestMissions checks that no mission solves itself, and that its goals tell solutions from wrong attempts and
-// from forgeries. It also checks that the program can finish the repair after each hint.
+// from forgeries. It also checks that the program can finish the repair after each hint. The gate plays only the
+// documented solutions.
 func TestMissions(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many programs")
@@ -184,6 +186,9 @@ func TestMissions(t *testing.T) {
 		}
 		for i := range followed[name] {
 			plays = append(plays, hints(followed[name][:i+1]).solve)
+		}
+		if !longrun.Asked(t) {
+			plays = plays[:1]
 		}
 		for _, play := range plays {
 			run(func() {

@@ -18,6 +18,7 @@ import (
 	_ "github.com/upkeep-kv/upkeep/server" // links all services, for allMethods
 	"github.com/upkeep-kv/upkeep/tests/e2e/bench/wide"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 const (
@@ -56,6 +57,7 @@ var notTimed = map[string]string{
 
 // TestWide executes each operation once on both programs, and sees which methods and commands it has timed.
 func TestWide(t *testing.T) {
+	longrun.Only(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux tells the processor time of a running process")
 	}

@@ -1,9 +1,14 @@
 package local
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+)
 
 // TestDemo lets the load run through its import, and then fills the files and recovers, as docs/local.md describes.
 func TestDemo(t *testing.T) {
+	longrun.Only(t)
 	d := newDeveloper(t)
 	d.run("upkeep local start --demo --clock 0 --base-port $port; upkeep local advance 70m")
 	d.run("ctl get zip/catalog --keys-only -w fields; ctl get report; ctl get workers/ --prefix",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
@@ -40,6 +41,7 @@ var neverSlow = []string{"--warning-apply-duration=1h", "--warning-unary-request
 
 // TestCluster compares clusters of three members, in which no request counts as slow.
 func TestCluster(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	p := startPair(t, 3, neverSlow...)
 	p.settle("the start", compareStarts)

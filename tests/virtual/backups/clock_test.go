@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -123,6 +124,7 @@ func TestKeepAgeWithAClockThatIsAhead(t *testing.T) {
 
 // TestKeepAgeByTheMajority: while the clock of the leader is ahead, the clocks of the other members determine the age of the backups.
 func TestKeepAgeByTheMajority(t *testing.T) {
+	longrun.Only(t)
 	dir := t.TempDir()
 	virtual.Test(t, func(t *testing.T) {
 		c := scheduled(t, dir, 3, keepSixHours)

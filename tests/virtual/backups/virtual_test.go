@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -100,6 +101,7 @@ func restoreTo(t *testing.T, r *backup.Repository, target backup.Target) (moment
 // TestHoursOfBackups takes a full backup every hour and an incremental one every five minutes, while leaders change and
 // a member is down. Every moment must be restorable, whichever members took the backups.
 func TestHoursOfBackups(t *testing.T) {
+	longrun.Only(t)
 	dir := t.TempDir()
 	virtual.Test(t, func(t *testing.T) {
 		c := scheduled(t, dir, 3, nil)

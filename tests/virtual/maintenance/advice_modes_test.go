@@ -101,6 +101,7 @@ func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 
 // Whether an operator follows the forecast early or late, no write is refused, and the warning ends.
 func TestAdvisedRetention(t *testing.T) {
+	longrun.Only(t)
 	for name, minutes := range map[string]int{"early": 20, "late": 42} {
 		t.Run(name, func(t *testing.T) {
 			if name == "early" {
@@ -120,6 +121,7 @@ func TestAdvisedRetention(t *testing.T) {
 
 // A file that is nearly full and does not grow gets advice on its history, or on its data.
 func TestAdviceForANearlyFullFile(t *testing.T) {
+	longrun.Only(t)
 	inEachMode(t, func(t *testing.T, c *cluster.Cluster) {
 		fill := func(prefix func(int) string) string {
 			for i := 0; c.Leader().Server().Figures().Account.Packed < smallQuota*82/100; i++ {

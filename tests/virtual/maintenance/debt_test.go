@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -138,6 +139,7 @@ func TestTasksEndUnderWrites(t *testing.T) {
 
 // Clients grant several thousand leases in a second, which is more than the usual rate of revocations.
 func TestRevocationsKeepUp(t *testing.T) {
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
 		c.Leader().SlowDisk(50 * time.Millisecond)

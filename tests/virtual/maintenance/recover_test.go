@@ -16,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -208,6 +209,7 @@ func TestLiveKeysKeepTheAlarm(t *testing.T) {
 // Live keys exceed the quota, and clients delete a small key every second. The recovery compacts again and again, but
 // other maintenance must still start. Once enough keys are deleted, the recovery must end soon.
 func TestRecoveryLeavesTimeForOtherTasks(t *testing.T) {
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second), cluster.Quota(smallQuota),
 			cluster.Upkeep(func(u *config.Upkeep) { u.RecoverNoSpace, u.CheckInterval = true, time.Minute }),

@@ -177,6 +177,7 @@ func TestForecastAndAdvice(t *testing.T) {
 
 // With these seeds, a member is killed during its own task, which then delays the defragmentations of the others.
 func TestWritesWaitForAnAbandonedTask(t *testing.T) {
+	longrun.Only(t)
 	for _, seed := range []uint64{63, 123} {
 		virtual.Test(t, func(t *testing.T) { writeWhatFits(t, seed) })
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -89,6 +90,7 @@ func grow(ctx context.Context, through *cluster.Member, i int) error {
 }
 
 func TestBackupGivesWay(t *testing.T) {
+	longrun.Only(t)
 	for name, hanging := range map[string]bool{"a bucket that hangs": true, "a slow bucket": false} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {

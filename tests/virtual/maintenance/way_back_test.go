@@ -225,6 +225,7 @@ func (s *stuckStory) holdTransfer() {
 
 // Another program takes the space during the copy. The member says so, waits for any time, and returns soon after.
 func TestReturnWaitsForSpace(t *testing.T) {
+	longrun.Only(t)
 	for _, wait := range []time.Duration{0, 9 * time.Minute} {
 		t.Run(fmt.Sprint(wait), func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
@@ -538,6 +539,7 @@ func TestJoinedMemberIsRemovedDuringItsReturn(t *testing.T) {
 // The copy takes most of the disk, so the state of the leader does not fit beside it either. The leader must learn that
 // the member no longer needs that state, or the member would give up one copy after the other.
 func TestMemberReturnsWithACopyThatTakesMostOfItsDisk(t *testing.T) {
+	longrun.Only(t)
 	virtual.Test(t, func(t *testing.T) {
 		s := startStuck(t)
 		const moreMiB = 16

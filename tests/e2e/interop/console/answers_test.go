@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // visit is the console of a single member, which several tests share.
@@ -24,6 +25,7 @@ type visit struct {
 
 // TestAnswers checks that an answer belongs to its question, and that a view says if it shows only a part.
 func TestAnswers(t *testing.T) {
+	longrun.Only(t)
 	member := startMembers(t, 1).Members[0]
 	page, client := openView(t, member.ClientURL, "history"), member.Client()
 	for _, test := range []struct {

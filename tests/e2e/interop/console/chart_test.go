@@ -63,6 +63,7 @@ func (s story) picture(name string) { tab(s).picture(name) }
 
 // TestChart follows a cluster without a retention into NOSPACE, through its recovery, and over a restart.
 func TestChart(t *testing.T) {
+	longrun.Only(t)
 	s := startStory(t, "--virtual", "--", "--quota-backend-bytes=16777216")
 	s.Click("nav a", "File")
 	s.Wait("low files", `document.querySelector(".chart path.file")?.getBBox().y >
@@ -124,6 +125,7 @@ func TestChart(t *testing.T) {
 
 // TestBusyStore checks that no view has gaps while the demo's shop writes and deletes.
 func TestBusyStore(t *testing.T) {
+	longrun.Only(t)
 	s := startStory(t, "--demo")
 	s.do(`command("advance 2h")`)
 	got := s.Eval(`(async () => {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // control runs a command of `upkeep local` without a click, as if it was typed into the terminal.
@@ -14,6 +15,7 @@ func control(page *browser.Page, line string) {
 
 // A click goes to the member for which the user has filled in the form, even if another one leads by then.
 func TestFormOutlastsElection(t *testing.T) {
+	longrun.Only(t)
 	const key = `.act input[aria-label="Key"]`
 	for name, prepare := range map[string]func(page *browser.Page, leader string){
 		"button": func(page *browser.Page, _ string) {

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // A compaction concerns all keys, but the grid has at most 100, and only those of its filter.
 func TestCompactionCountsAllChanges(t *testing.T) {
+	longrun.Only(t)
 	member := startMembers(t, 1).Members[0]
 	client := member.Client()
 	for i := range 600 {

@@ -15,6 +15,7 @@ import (
 // TestLab works through a lab of `upkeep learn`. The page shows each step of the lab next to the view that the step
 // describes.
 func TestLab(t *testing.T) {
+	longrun.Only(t)
 	origin, path := start(t, "learn", "2.1")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)

@@ -26,9 +26,10 @@ import (
 
 var everyLesson = flag.Bool("every-lesson", true, "play all labs, missions and scenes in the playground")
 
-// TestPlayground builds the static files of the playground, and uses them from a plain web server. Each subtest continues where the previous
-// one has ended. The gate stops after the tour.
+// TestPlayground builds the static files of the playground, and uses them from a plain web server. Each subtest
+// continues where the previous one has ended.
 func TestPlayground(t *testing.T) {
+	longrun.Only(t)
 	first, site, origin := servePlayground(t)
 	downloads := t.TempDir()
 	first.SaveDownloads(downloads)
@@ -68,9 +69,6 @@ func TestPlayground(t *testing.T) {
 	} {
 		if !t.Run(part.name, func(t *testing.T) { part.play(tab{first.For(t), t}) }) {
 			t.Log("to repeat the steps, open the playground with", first.Eval("location.hash"))
-			return
-		}
-		if part.name == "tour" && !longrun.Asked(t) {
 			return
 		}
 	}

@@ -5,10 +5,12 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // The Maintenance view shows the problems of the status for as long as they last.
 func TestProblems(t *testing.T) {
+	longrun.Only(t)
 	members := proc.Start(t, proc.Build(t, "upkeep"), 2, "--enable-console", "--unsafe-no-fsync").Members
 	page := browser.Start(t, members[0].ClientURL)
 	page.Open("/console/")

@@ -1,9 +1,14 @@
 package console
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
+)
 
 // A stalled watcher gets no event, and falls behind before a small quota is reached.
 func TestStall(t *testing.T) {
+	longrun.Only(t)
 	s := startStory(t, "--virtual", "--members=1", "--", smallQuota)
 	s.Click("nav a", "Watchers")
 	watchAll(s.Page)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/support/browser"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // mostly waits until one of the four parts takes more than half of a bar in the view File.
@@ -101,6 +102,7 @@ func storage(page *browser.Page) {
 // TestPagesFollowTheButtons checks what a class sees on a projector: a button, the bar and the map change together,
 // even after a slow answer.
 func TestPagesFollowTheButtons(t *testing.T) {
+	longrun.Only(t)
 	s := startStory(t, "--virtual", "--members=1")
 	s.Size(1280, 720, false)
 	s.Click("nav a", "File")

@@ -35,6 +35,7 @@ func startVirtual(t *testing.T, flags ...string) *browser.Page {
 // TestTime controls the time of a virtual cluster on the page: it stops the time, loses one message, delays another, and looks at an
 // earlier moment. It then saves the recording as a page, which must play without the cluster.
 func TestTime(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t)
 	page.Click(".player button", "Stop time")
 	command(page, "hold")

@@ -67,9 +67,7 @@ func TestExploreTestByTest(t *testing.T) {
 }
 
 func TestExploreWithOwnPythonPath(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs pytest several times")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	proc.Needs(t, "env", "upkeepctl")
 	search := exploring(t, "--runs=1", "--", "env", "PYTHONPATH=src", runners.Python(t, "pytest"), "-m", "pytest")
@@ -81,6 +79,7 @@ func TestExploreWithOwnPythonPath(t *testing.T) {
 
 // TestExploreFindsTheSuite runs commands that ignore ETCDCTL_ENDPOINTS, each in a network of its own.
 func TestExploreFindsTheSuite(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	proc.Needs(t, "sh", "curl", "unshare", "ip", "openssl")
 	if err := exec.Command("unshare", "-rn", "true").Run(); err != nil {

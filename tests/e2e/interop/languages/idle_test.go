@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // standInEnviron returns the variables that testdata/standin needs, and the path of its log.
@@ -25,6 +26,7 @@ func standInEnviron(t *testing.T) (environ []string, log string) {
 // TestIdleClusters runs suites whose tests start from the files a, b, c, d, e, c and a. The package for Python has no
 // flags for single tests.
 func TestIdleClusters(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "standin.exe")
 	proc.Run(t, exec.CommandContext(t.Context(), "go", "build", "-o", program, "testdata/standin/main.go"))

@@ -60,9 +60,7 @@ func expect(t *testing.T, bug, etcd, message string, command ...string) string {
 
 // TestJanitor checks that each recipe for a maintenance job passes, and fails with its bug.
 func TestJanitor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for blocked members in real time")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	tests := suites["go"](t, janitor).command[0]
 	recipes := func(t *testing.T, etcd string) {
@@ -103,9 +101,7 @@ func TestCommandsForTools(t *testing.T) {
 
 // TestCatalog checks the recipes of the manual and --explore on the example service.
 func TestCatalog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a hundred clusters")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	tests := suites["go"](t, catalog).command[0]
 	recipes := func(t *testing.T, etcd string) {

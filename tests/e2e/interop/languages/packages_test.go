@@ -147,9 +147,7 @@ func TestGoSubtestsShareACluster(t *testing.T) {
 
 // TestServices runs the suites of the example services. With -repeat and -workers, it looks for failures that depend on timing.
 func TestServices(t *testing.T) {
-	if testing.Short() {
-		t.Skip("installs packages of npm")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	for _, language := range []string{"python", "node", "go"} {
 		t.Run(language, func(t *testing.T) {

@@ -3,14 +3,14 @@ package languages
 import (
 	"regexp"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestVerdicts checks in each package that subtests do not end an expectation, that a test may close its cluster, and
 // that a lease expires while a test polls.
 func TestVerdicts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts four test runners")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	for language, patterns := range map[string][]string{
 		"python": {

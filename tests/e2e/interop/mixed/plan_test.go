@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 )
 
 // TestPlan checks that `upkeepctl adopt --plan` names the next step at every point of an adoption, and changes nothing.
 func TestPlan(t *testing.T) {
+	longrun.Only(t)
 	needsUpkeep(t)
 	t.Parallel()
 	etcd, upkeep, ctl := proc.Peer(t, "etcd"), ourProgram(t, "etcd"), proc.Build(t, "upkeepctl")

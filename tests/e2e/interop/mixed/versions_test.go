@@ -10,12 +10,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/support/longrun"
 	"github.com/upkeep-kv/upkeep/tests/support/wait"
 )
 
 // TestVersions upgrades and downgrades members of etcd one by one, with a member of Upkeep among them that sometimes
 // leads. The cluster version and the storage version must change in the same way as with etcd only.
 func TestVersions(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	// etcd 3.5 writes entries of the v2 store to the log, and etcd 3.7 does not start if the log contains any. Frequent
 	// snapshots remove these entries from the log in time.
