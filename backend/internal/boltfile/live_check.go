@@ -14,7 +14,8 @@ import (
 // refer to, because the keys of this page are out of order for one of them. And it finds a page that overlaps the next
 // one, because this page is longer than its content.
 type LiveCheck struct {
-	// InPlace says that a small file is in memory, so that its pages need not be read ahead.
+	// InPlace checks the pages in the memory map, which saves copying them. The leaves of a large file are still
+	// prefetched, but a small file should be in memory.
 	InPlace bool
 
 	next     []byte // the key at which the next chunk starts
@@ -34,10 +35,7 @@ func (c *LiveCheck) Chunk(bucket *bolt.Bucket, file *os.File, pages int) (whole 
 		return true, nil // an inline bucket is checked with the page that contains it
 	}
 	w := liveWalker(bucket, file, &c.prefetch)
-	w.from = c.next
-	if c.InPlace {
-		w.ahead.file = nil
-	}
+	w.from, w.ahead.off = c.next, c.InPlace
 	more := w.Step(pages)
 	for more && bytes.Compare(w.nextKey(), c.next) <= 0 { // the chunk has only descended to its first leaf
 		more = w.Step(1)
@@ -69,9 +67,6 @@ func CheckOthers(tx *bolt.Tx, file *os.File, omitted string) error {
 func liveWalker(bucket *bolt.Bucket, file *os.File, p *Prefetcher) *Walker {
 	tx := bucket.Tx()
 	w := newWalker(file, Mapped(tx.DB(), tx.Size()), 1, p)
-	if tx.Size() < LargeBytes {
-		w.ahead.file = file
-	}
 	w.pageSize = uint64(tx.DB().Info().PageSize)
 	w.pages = uint64(tx.Size()) / w.pageSize
 	w.tree = uint64(bucket.Root())

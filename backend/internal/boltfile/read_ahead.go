@@ -2,11 +2,17 @@ package boltfile
 
 import "io"
 
-// readAhead reads the pages of a small file for a check, which mostly requests them in ascending order. bbolt's memory
-// map would load each page on its own, and a Prefetcher serves only large files. BenchmarkFile/new/verify/cold in
-// package backend shows the gain.
+// readAhead copies the pages for a check, which mostly requests them in ascending order.
+//
+// In a small file, bbolt's memory map would load each page on its own; BenchmarkFile/new/verify/cold in package backend
+// shows the gain. In a large file, the copies cost processor time, but a goroutine that waits for the disk in a page
+// fault would keep its processor from the requests. The defragmentation in the row cloud of tests/e2e/bench shows this.
 type readAhead struct {
-	file io.ReaderAt // nil if no page is read
+	file io.ReaderAt
+	// single limits each read to one page or, while they follow each other, to those that are prefetched for one leaf.
+	// Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
+	single bool
+	off    bool // no page is read
 
 	buf   []byte
 	first uint64 // number of the first page in buf
@@ -19,7 +25,7 @@ const readAheadBytes = 256 << 10
 
 // page returns the bytes of a page, or nil if it cannot be read. The bytes are valid until the next call.
 func (r *readAhead) page(id, size uint64) []byte {
-	if r.file == nil {
+	if r.off {
 		return nil
 	}
 	if id < r.first || id >= r.first+r.pages {
@@ -40,6 +46,12 @@ func (r *readAhead) read(id, size uint64) {
 		want = r.pages * 2
 	}
 	want = max(1, min(want, readAheadBytes/size))
+	if r.single {
+		want = 1
+		if id == r.first+r.pages && r.used >= r.pages {
+			want = leafPages
+		}
+	}
 	if uint64(len(r.buf)) < want*size {
 		r.buf = make([]byte, want*size)
 	}

@@ -149,7 +149,8 @@ func NewWalker(f *os.File, limit int) (*Walker, error) {
 }
 
 func newWalker(f *os.File, data []byte, limit int, p *Prefetcher) *Walker {
-	return &Walker{file: f, data: data, limit: limit, prefetch: p}
+	ahead := readAhead{file: f, single: len(data) >= LargeBytes}
+	return &Walker{file: f, data: data, ahead: ahead, limit: limit, prefetch: p}
 }
 
 // Close unmaps the file.
