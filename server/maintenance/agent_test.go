@@ -145,10 +145,11 @@ func (w *slowWorker) stoppedAt() time.Time { w.mu.Lock(); defer w.mu.Unlock(); r
 func withAgent(t *testing.T, test func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent)) {
 	virtual.Test(t, func(t *testing.T) {
 		f, w := newFakeSchedule(), &slowWorker{}
-		a := StartAgent(AgentConfig{
+		a := NewAgent(AgentConfig{
 			Member: 1, Incarnation: 5, Schedule: f, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
 			Workers: map[schedulepb.Kind]Worker{schedulepb.Kind_DEFRAG: w},
 		})
+		a.Start()
 		defer a.Close()
 		test(t, f, w, a)
 	})
@@ -168,6 +169,24 @@ func expectOutcomes(t *testing.T, f *fakeSchedule, want string) {
 	if got := f.outcomes(); got != want {
 		t.Errorf("outcomes %q, want %q", got, want)
 	}
+}
+
+// A member can find an open task while it still creates the parts that its workers use.
+func TestAgentWaitsForItsStart(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeSchedule()
+		f.begin(&schedulepb.Task{Member: 1})
+		a := NewAgent(AgentConfig{
+			Member: 1, Incarnation: 5, Schedule: f, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
+			Workers: map[schedulepb.Kind]Worker{schedulepb.Kind_DEFRAG: &slowWorker{}},
+		})
+		time.Sleep(2 * time.Hour) // slowWorker needs one
+		expectOutcomes(t, f, "")
+		a.Start()
+		defer a.Close()
+		time.Sleep(2 * time.Hour)
+		expectOutcomes(t, f, "done")
+	})
 }
 
 func TestAgentDoesItsTasksOnce(t *testing.T) {

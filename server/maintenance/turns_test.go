@@ -63,7 +63,11 @@ func TestKindsTakeTurns(t *testing.T) {
 				workers := map[schedulepb.Kind]Worker{
 					schedulepb.Kind_DEFRAG: work, schedulepb.Kind_CHECK: work, schedulepb.Kind_BACKUP: work,
 				}
-				a := StartAgent(AgentConfig{Incarnation: 5, Schedule: s, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(), Workers: workers})
+				a := NewAgent(AgentConfig{
+					Incarnation: 5, Schedule: s, Workers: workers,
+					Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
+				})
+				a.Start()
 				c := StartCoordinator(CoordinatorConfig{
 					ClusterView: fragmented{alarms: alarms, policy: &schedulepb.Policy{
 						Defrag:    &schedulepb.DefragPolicy{Enabled: true, Rule: "free > 100MiB", MinInterval: int64(time.Hour)},
@@ -142,12 +146,13 @@ func TestRecoveryIsNotInterrupted(t *testing.T) {
 			}
 			return nil, routine.Sleep(ctx, 30*time.Minute)
 		})
-		a := StartAgent(AgentConfig{
+		a := NewAgent(AgentConfig{
 			Incarnation: 5, Schedule: s, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(), Workers: map[schedulepb.Kind]Worker{
 				schedulepb.Kind_COMPACT: work, schedulepb.Kind_DEFRAG: work, schedulepb.Kind_RECOVER: work, schedulepb.Kind_CHECK: work,
 				schedulepb.Kind_BACKUP: work,
 			},
 		})
+		a.Start()
 		c := StartCoordinator(CoordinatorConfig{
 			ClusterView: refusing{done: done, fragmented: fragmented{
 				alarms: []*pb.AlarmMember{{MemberID: 1, Alarm: pb.AlarmType_NOSPACE}},
