@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -98,6 +99,9 @@ func CheckFormat(path string) error {
 		return err
 	}
 	if !hasTrailer(info.Size()) {
+		if !bytes.Contains(head, []byte{0}) { // every database begins with zeros
+			return notDatabaseError("this is text, not a complete snapshot; if it has keys, name it *.yaml or *.json")
+		}
 		if problem := backend.CheckSize(head, info.Size()); problem != "" {
 			return notDatabaseError("this is not a complete snapshot: " + problem + "; copy it again")
 		}
