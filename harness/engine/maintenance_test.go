@@ -214,8 +214,10 @@ func TestTimelineShowsARecovery(t *testing.T) {
 	Must(upkeeppb.NewUpkeepClient(client.ActiveConnection()).Run(Request(t), &upkeeppb.RunRequest{Kind: schedulepb.Kind_BACKUP}))
 	Do(t, c, "compact")
 	Do(t, c, "advance 5m")
+	// A member may decide to make room just before its alarm is applied. The leader then has no task to give it.
 	mustShow(t, c, `m1,m2,m3 +alarm NOSPACE of m\d is raised`, `m1,m2,m3 +compacted the history before revision`,
-		`m\d +starts the task defrag: NOSPACE`, `m\d +starts to defragment \d.\d MiB`, `m\d +defragmented to \d+ KiB`, `m1,m2,m3 +alarm NOSPACE of m\d is lowered`)
+		`m\d +starts the task defrag: (NOSPACE|the quota of 4.0 MiB is near)`, `m\d +starts to defragment \d.\d MiB`,
+		`m\d +defragmented to \d+ KiB`, `m1,m2,m3 +alarm NOSPACE of m\d is lowered`)
 	mustShow(t, c, `m\d +ends the task backup: done`)
 	Do(t, c, "reset")
 	Do(t, c, "advance 1s")
