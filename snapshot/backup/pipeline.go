@@ -36,12 +36,9 @@ func (o *Object) writeCompressed(store io.Writer, g *pace.Governor, write func(*
 	storing := overlap.NewWriter(stored, g.HasSpareProcessor)
 	// zstd must start no goroutines of its own, because the processors are shared with requests.
 	//
-	// Its default level needs 60 % more CPU time. That saves 1 % of the space for the data of the row modest, and 5 %
-	// for a history of Kubernetes. It saves much more only if values repeat megabytes apart.
-	//
-	// The fastest level finds few repetitions in text such as hex or base64, and would store such blocks as they are.
-	z, err := zstd.NewWriter(storing, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true),
-		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true))
+	// Its fastest level would save a third of the CPU time, but misses values that repeat megabytes apart, as they do
+	// in a history. A backup of Kubernetes whose secrets get new labels is then more than twice as large.
+	z, err := zstd.NewWriter(storing, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true))
 	if err != nil {
 		return err
 	}
