@@ -61,7 +61,9 @@ func TestSizesWithAFrozenClock(t *testing.T) {
 			t.Errorf("%s: %d bytes before a put of 1 MiB, and %d after it", name, before, size())
 		}
 	}
-	putMegabytes(t, client, 4)
+	for Status(t, c).Members[0].DBSize <= 6<<20 { // the growth depends on which free pages a commit can reuse
+		putMegabytes(t, client, 1)
+	}
 	Do(t, c, "reset")
 	if size := Status(t, c).Members[0].DBSize; size > 6<<20 {
 		t.Errorf("the next test begins with %d bytes", size)
@@ -214,10 +216,12 @@ func TestTimelineShowsARecovery(t *testing.T) {
 	Must(upkeeppb.NewUpkeepClient(client.ActiveConnection()).Run(Request(t), &upkeeppb.RunRequest{Kind: schedulepb.Kind_BACKUP}))
 	Do(t, c, "compact")
 	Do(t, c, "advance 5m")
-	// A member may decide to make room just before its alarm is applied. The leader then has no task to give it.
-	mustShow(t, c, `m1,m2,m3 +alarm NOSPACE of m\d is raised`, `m1,m2,m3 +compacted the history before revision`,
+	// A member may decide to make room just before its alarm is applied. The alarm then ends before the compaction.
+	const raised = `m1,m2,m3 +alarm NOSPACE of m\d is raised`
+	mustShow(t, c, raised, `m1,m2,m3 +alarm NOSPACE of m\d is lowered`)
+	mustShow(t, c, raised, `m1,m2,m3 +compacted the history before revision`,
 		`m\d +starts the task defrag: (NOSPACE|the quota of 4.0 MiB is near)`, `m\d +starts to defragment \d.\d MiB`,
-		`m\d +defragmented to \d+ KiB`, `m1,m2,m3 +alarm NOSPACE of m\d is lowered`)
+		`m\d +defragmented to \d+ KiB`)
 	mustShow(t, c, `m\d +ends the task backup: done`)
 	Do(t, c, "reset")
 	Do(t, c, "advance 1s")
