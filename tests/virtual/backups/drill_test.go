@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -42,6 +43,7 @@ func reports(t *testing.T, m *cluster.Member, text string) {
 func verifyNewest(t *testing.T, m *cluster.Member) *upkeeppb.Backup {
 	resp, err := m.UpkeepClient().VerifyBackup(t.Context(), &upkeeppb.VerifyBackupRequest{})
 	check(t, err)
+	time.Sleep(time.Second) // the answer comes before the end of the task, which brings the result into the status
 	return resp.Backups[len(resp.Backups)-1]
 }
 
