@@ -141,14 +141,19 @@ func (w *slowWorker) Run(ctx context.Context, _ *schedulepb.Task, report func(st
 
 func (w *slowWorker) stoppedAt() time.Time { w.mu.Lock(); defer w.mu.Unlock(); return w.stopped }
 
+// newAgentWith returns the agent of member 1, which defragments with w. It is not started.
+func newAgentWith(f *fakeSchedule, w *slowWorker) *Agent {
+	return NewAgent(AgentConfig{
+		Member: 1, Incarnation: 5, Schedule: f, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
+		Workers: map[schedulepb.Kind]Worker{schedulepb.Kind_DEFRAG: w},
+	})
+}
+
 // withAgent runs a test with the agent of member 1 in virtual time.
 func withAgent(t *testing.T, test func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent)) {
 	virtual.Test(t, func(t *testing.T) {
 		f, w := newFakeSchedule(), &slowWorker{}
-		a := NewAgent(AgentConfig{
-			Member: 1, Incarnation: 5, Schedule: f, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
-			Workers: map[schedulepb.Kind]Worker{schedulepb.Kind_DEFRAG: w},
-		})
+		a := newAgentWith(f, w)
 		a.Start()
 		defer a.Close()
 		test(t, f, w, a)
@@ -176,15 +181,13 @@ func TestAgentWaitsForItsStart(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeSchedule()
 		f.begin(&schedulepb.Task{Member: 1})
-		a := NewAgent(AgentConfig{
-			Member: 1, Incarnation: 5, Schedule: f, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
-			Workers: map[schedulepb.Kind]Worker{schedulepb.Kind_DEFRAG: &slowWorker{}},
-		})
-		time.Sleep(2 * time.Hour) // slowWorker needs one
+		a := newAgentWith(f, &slowWorker{})
+		const longerThanTheTask = 2 * time.Hour // in virtual time; slowWorker needs one hour
+		time.Sleep(longerThanTheTask)
 		expectOutcomes(t, f, "")
 		a.Start()
 		defer a.Close()
-		time.Sleep(2 * time.Hour)
+		time.Sleep(longerThanTheTask)
 		expectOutcomes(t, f, "done")
 	})
 }
