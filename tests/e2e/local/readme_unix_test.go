@@ -84,30 +84,49 @@ func TestReadmeStoryNeedsEachStep(t *testing.T) {
 		proof   string // the beginning of a command
 		fails   func(printed string) bool
 	}{
-		{"compact", "write 20 ", refused}, {"defrag", "write 20 ", refused}, {"disarm", "write 20 ", refused},
+		{"compact", largeWrites, refused}, {"defrag", largeWrites, refused}, {"disarm", largeWrites, refused},
 		{"undo", "get", lost},
 		{"maintenance", "for ", refused}, {"; wait 10m", "for ", refused},
 	} {
 		t.Run(c.without, func(t *testing.T) {
-			term, steps := startStory(t, newDeveloper(t))
-			for _, step := range steps {
-				if strings.HasPrefix(step.command, c.without) {
-					continue
-				}
-				if strings.HasPrefix(c.without, ";") {
-					step.command = strings.Replace(step.command, c.without, "", 1)
-				}
-				if printed := term.follows(step); strings.HasPrefix(step.command, c.proof) {
-					if !c.fails(printed()) {
-						t.Errorf("the story works without this step:\n%s", term.output.String())
-					}
-					term.types("quit\r", "ready> ")
-					return
-				}
+			if printed, all := followStoryWithout(t, c.without, c.proof); !c.fails(printed) {
+				t.Errorf("the story works without this step:\n%s", all)
 			}
-			t.Fatalf("the story has no step %q", c.proof)
 		})
 	}
+	t.Run("all steps", func(t *testing.T) {
+		if printed, all := followStoryWithout(t, "no such step", largeWrites); refused(printed) {
+			t.Errorf("the repair makes no room for the large writes:\n%s", all)
+		}
+	})
+}
+
+// largeWrites replaces the story's proof that the cluster has room again. The file of the member that receives the
+// writes can be smaller than the one that has raised the alarm, and a defragmentation alone gains up to 3 MiB. So the
+// story's own small writes may fit although a step is missing.
+const largeWrites = "write 5 k 1400KiB"
+
+// followStoryWithout follows the story up to a proof, and returns the output of the proof and of the whole story.
+func followStoryWithout(t *testing.T, without, proof string) (printed, all string) {
+	term, steps := startStory(t, newDeveloper(t))
+	for _, step := range steps {
+		if strings.HasPrefix(step.command, without) {
+			continue
+		}
+		if strings.HasPrefix(without, ";") {
+			step.command = strings.Replace(step.command, without, "", 1)
+		}
+		if proof == largeWrites && strings.HasPrefix(step.command, "write 20 ") {
+			step.command = largeWrites
+		}
+		if output := term.follows(step); strings.HasPrefix(step.command, proof) {
+			printed, all = output(), term.output.String()
+			term.types("quit\r", "ready> ")
+			return printed, all
+		}
+	}
+	t.Fatalf("the story has no step %q", proof)
+	return "", ""
 }
 
 // figure matches the parts of a line that differ between runs, after regexp.QuoteMeta.
