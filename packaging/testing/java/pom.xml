@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.upkeep-kv</groupId>
   <artifactId>upkeep-testing</artifactId>
-  <version>0.13.0</version>
+  <version>0.14.0</version>
   <name>upkeep-testing</name>
   <description>An etcd-compatible cluster for tests, with a clock and faults that the test controls</description>
   <url>https://github.com/upkeep-kv/upkeep</url>
