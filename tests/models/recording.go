@@ -325,12 +325,13 @@ func (r *Recorder) Replay(t testing.TB, model string, founded uint64, constants 
 	for _, found := range understood.FindAllStringSubmatch(text, -1) {
 		uses = append(uses, kind(found[1]))
 	}
+	hasTerms := strings.Contains(text, "during[")
 	var events []event
 	for _, e := range r.events {
 		if !slices.Contains(uses, e.kind) {
 			continue
 		}
-		if e.term > lastTerm || e.index > lastIndex {
+		if (hasTerms && e.term > lastTerm) || e.index > lastIndex {
 			if !r.Endless {
 				t.Fatalf("%s: the recording is too large for the model: %+v", model, e)
 			}

@@ -40,3 +40,10 @@ func TestReplayOfVotes(t *testing.T) {
 		})
 	}
 }
+
+// Split votes can use any number of terms, which must not matter to a model without terms.
+func TestReplayWithoutTerms(t *testing.T) {
+	elected := event{kind: lead, from: 1, term: lastTerm + 1}
+	r := Recorder{members: map[uint64]*member{1: {number: 1}}, events: []event{elected}}
+	r.Replay(t, LogDropped, 3, "SMALLER=true")
+}
