@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/server/state/proposal"
 	"github.com/upkeep-kv/upkeep/server/state/replica"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -30,7 +32,7 @@ func RaiseProvisional(ctx context.Context, state *replica.State, log proposal.Lo
 	if err != nil {
 		return fmt.Errorf("the note of the restore cannot be read; restore this member again: %w", err)
 	}
-	if note.Revision == 0 || bump == 0 {
+	if note.Revision == 0 || bump == 0 || hasContinued(state, note) {
 		return nil
 	}
 	used := max(note.Revision, note.Used)
@@ -49,4 +51,11 @@ func RaiseProvisional(ctx context.Context, state *replica.State, log proposal.Lo
 		pause = proposal.RetryInterval
 	}
 	return nil
+}
+
+// hasContinued reports whether clients have written since the restore. A program that does not raise the revision, such
+// as etcd, leaves the note, and a new member may start with a copy of it at any later time.
+func hasContinued(state *replica.State, note snapshot.Provisional) bool {
+	isPublished := func(m membership.Member) bool { return len(m.ClientURLs) > 0 }
+	return state.Store.Revision() > note.Revision && slices.ContainsFunc(state.Cluster.Members(), isPublished)
 }

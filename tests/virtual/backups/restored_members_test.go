@@ -114,3 +114,34 @@ func TestMemberThatWasNotRestoredFetchesTheData(t *testing.T) {
 		c.Member(1).AwaitReady()
 	})
 }
+
+// etcd and 0.13.0 do not raise the revision of a restore, and leave its note in the database. A new member can start
+// with a copy of this database, long after the restore.
+func TestNewMemberDoesNotCompleteAnOldRestore(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.RebuildFromPeers = true }))
+		file, lost := filepath.Join(t.TempDir(), "snapshot"), c.Member(2)
+		c.Put("k", "saved")
+		c.Leader().Snapshot(file)
+		for _, m := range c.Members() {
+			restoreMember(t, m, file, 0)
+		}
+		for _, m := range c.Members() {
+			m.Reconfigure(func(cfg *config.Config) { cfg.BumpRevision = 0 })
+			m.Launch()
+		}
+		for _, m := range c.Members() {
+			m.WaitReady()
+		}
+		last := c.Put("k", "last")
+		time.Sleep(time.Hour)
+
+		wipe(lost)
+		lost.Reconfigure(func(cfg *config.Config) { cfg.BumpRevision = snapshot.DefaultBump })
+		lost.Run()
+		lost.AwaitReady()
+		if next := c.Put("k", "next"); next != last+1 {
+			t.Errorf("revision %d follows %d, and is compacted at %d", next, last, lost.Server().CompactRevision())
+		}
+	})
+}
