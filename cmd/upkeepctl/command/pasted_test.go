@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/spf13/pflag"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -233,6 +234,7 @@ func TestUsersTextIsNoCommand(t *testing.T) {
 			{"maintenance", "pause", "--reason", planted}, {"maintenance", "status"},
 			{"maintenance", "resume", "--reason", planted}, {"maintenance", "history"},
 		} {
+			synctest.Wait() // a limit of bytes applies only after its keys are counted
 			_, out, errOut := shell.run("", append(words, endpoints)...)
 			text := strings.Join(strings.Fields(out+errOut), " ")
 			mustShow := words[0] == "put" || len(words) == 2
