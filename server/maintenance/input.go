@@ -19,11 +19,21 @@ func Gather(ctx context.Context, clusterView ClusterView, replicated Schedule) P
 func Input(clusterView ClusterView, s *schedulepb.State, members []*schedulepb.Figures) PlanInput {
 	now := clusterView.Now()
 	return PlanInput{
-		Now: now, Policy: InForce(s, clusterView.Flags()), State: s, Members: members, Retention: clusterView.Retained(now),
+		Now: now, Policy: InForce(s, clusterView.Flags()), State: s, Members: members,
+		Retention: stillDue(clusterView.Retained(now), members),
 		// Read the alarms after the schedule: if the schedule shows that a task has ended, the list no longer contains the alarms that the
 		// task has lowered.
 		Alarms: clusterView.Alarms(), PlainLog: clusterView.PlainLog(),
 	}
+}
+
+// stillDue returns r without its revision, if the leader's figures show this compaction. The store must not decide
+// this: after a compaction since the figures, the planners would see a full file, and nothing left to compact.
+func stillDue(r Retained, members []*schedulepb.Figures) Retained {
+	if r.Revision <= leaderOf(members).GetCompactRevision() {
+		r.Revision = 0
+	}
+	return r
 }
 
 // InForce returns the effective policy: the parts that are set in the schedule, and the flags for the other parts.

@@ -5,12 +5,15 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/mvcc/autocompact"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/cluster/health"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/state/membership"
 	"github.com/upkeep-kv/upkeep/tests/support/lone"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // The figures tell the leader why it cannot maintain a member: the member does not answer, was never started, or lags.
@@ -79,6 +82,26 @@ func TestCompactionWhileFiguresAreRead(t *testing.T) {
 		if during.CompactRevision != m.Self.Store.Revision() || !compacting {
 			t.Errorf("the figures have the compacted revision %d and the earlier sizes, but compacting is %v",
 				during.CompactRevision, compacting)
+		}
+	})
+}
+
+// A recovery would fail if it saw the full file from before a compaction, and nothing left to compact.
+func TestCompactionAfterFiguresAreRead(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		cfg := config.Default()
+		cfg.AutoCompaction = autocompact.Retention{Mode: autocompact.CompactRevision, Revisions: 5}
+		m := lone.Start(t, cfg)
+		figures := interruptedFigures(t, m, func() {})
+		due := func(f *schedulepb.Figures) int64 {
+			return maintenance.Input(newView(m.Self), &schedulepb.State{}, []*schedulepb.Figures{f}).Retention.Revision
+		}
+		before, _, _ := figures.readDatabase()
+		m.Compact()
+		after, _, _ := figures.readDatabase()
+		if want := m.Self.Store.Revision() - 5; due(before) != want || due(after) != 0 {
+			t.Errorf("revision %d is due with the earlier figures, and %d with the later ones; want %d and 0",
+				due(before), due(after), want)
 		}
 	})
 }
