@@ -31,7 +31,11 @@ func (t *trial) command(program string, args ...string) *command {
 
 // ctl returns a command of etcdctl or upkeepctl for the first member. Each argument is formatted with fmt.Sprint.
 func (t *trial) ctl(args ...any) *command {
-	flags := append([]string{"--endpoints", t.Endpoints[0], "--command-timeout", trialTimeout.String()}, t.ctlFlags...)
+	flags := []string{
+		"--endpoints", t.Endpoints[0], "--command-timeout", trialTimeout.String(),
+		"--dial-timeout", trialTimeout.String(), // it also limits the login
+	}
+	flags = append(flags, t.ctlFlags...)
 	if t.tokens[t.user] != "" {
 		flags = append(flags, "--user", t.user+":"+password)
 	}
