@@ -95,7 +95,8 @@ func TestReadmeStoryNeedsEachStep(t *testing.T) {
 		})
 	}
 	t.Run("all steps", func(t *testing.T) {
-		if printed, all := followStoryWithout(t, "no such step", largeWrites); refused(printed) {
+		printed, all := followStoryWithout(t, "no such step", largeWrites)
+		if !strings.Contains(printed, "7 puts were acknowledged") {
 			t.Errorf("the repair makes no room for the large writes:\n%s", all)
 		}
 	})
@@ -104,7 +105,7 @@ func TestReadmeStoryNeedsEachStep(t *testing.T) {
 // largeWrites replaces the story's proof that the cluster has room again. The file of the member that receives the
 // writes can be smaller than the one that has raised the alarm, and a defragmentation alone gains up to 3 MiB. So the
 // story's own small writes may fit although a step is missing.
-const largeWrites = "write 5 k 1400KiB"
+const largeWrites = "write 7 k 1MiB"
 
 // followStoryWithout follows the story up to a proof, and returns the output of the proof and of the whole story.
 func followStoryWithout(t *testing.T, without, proof string) (printed, all string) {
