@@ -10,13 +10,14 @@ $(foreach part,$(INTEROP_PARTS),$(eval $(part).packages = ./tests/e2e/$(subst in
 full-interop: $(addprefix full-,$(INTEROP_PARTS))
 
 # These parts run packages of tests in their long form. tests/support/longrun divides SECONDS among the random tests.
-LONG_PARTS  := code virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser firefox course
+LONG_PARTS  := code commands virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser firefox course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
 LIBRARY_PARTS := libraries-suites libraries-holders libraries-other
 FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) $(LIBRARY_PARTS) dist laptop cross vet simulate fuzz prove-1 prove-2
 .PHONY: $(addprefix full-,$(FULL_PARTS))
 
-code.packages       = $(CODE)
+code.packages       = $(call without,$(CODE),$(commands.packages))
+commands.packages   = ./cmd/upkeepctl/command
 virtual.packages    = $(VIRTUAL)
 race.packages       = $(VIRTUAL)
 steps.packages      = ./tests/e2e/steps
