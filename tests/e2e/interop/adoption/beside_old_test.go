@@ -21,10 +21,10 @@ func TestBesideEtcd34(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	put(c.Members[0], "a")
+	m := c.Members[2]
+	put(m, "a") // until it has applied a write, etcd 3.4 stores no index, from which Upkeep could find the peers
 
 	t.Log("one member is changed over")
-	m := c.Members[2]
 	m.Stop()
 	m.Replace(upkeep, m.DataDir)
 	m.Launch()
