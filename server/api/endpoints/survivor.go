@@ -35,8 +35,7 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 		case <-waited:
 		}
 		self, _ := e.Self.Cluster.Member(e.Self.ID)
-		hasServed := len(self.ClientURLs) > 0
-		if hasServed && !e.lacksUsers() {
+		if self.HasPublished() && !e.lacksUsers() {
 			e.Self.Logger.Warn("found no leader since the start; " +
 				"this member answers only requests for its status until the cluster has quorum")
 			e.serveStatus()

@@ -265,7 +265,7 @@ func (b *Boot) loadMembers(file *backend.File, log *wal.Recovered) (*membership.
 	if err := c.Load(file.Scan); err != nil {
 		return nil, b.dir.Unusable(err)
 	}
-	if slices.ContainsFunc(c.Members(), func(m membership.Member) bool { return len(m.ClientURLs) == 0 }) {
+	if slices.ContainsFunc(c.Members(), func(m membership.Member) bool { return !m.HasPublished() }) {
 		applied, _ := file.Applied()
 		if inStore, err := b.membersAt(applied, log); err == nil { // otherwise, the members publish their attributes when they start again
 			addAttributes(&b.corrections, c, inStore)
@@ -284,7 +284,7 @@ func (b *Boot) checkMembership(c *membership.Cluster, log *wal.Recovered, applie
 	case !found && len(c.Members()) > 0 && applied > 0 && !b.matchesLog(c, log, applied):
 		return fmt.Errorf("the database %s does not know member %s, to which the log %s belongs: they are of different "+
 			"clusters or members", b.dir.DB, identity.Hex(b.id), b.dir.WAL)
-	case found && len(own.ClientURLs) > 0:
+	case found && own.HasPublished():
 		return b.checkOwnDirectory(c)
 	}
 	// The database is from the first moments of this member, so only the log may have all members. If the log cannot

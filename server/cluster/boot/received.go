@@ -39,7 +39,7 @@ func CorrectMembers(path string, snap *raftpb.Snapshot) error {
 // the v2 store.
 func addAttributes(batch membership.Batch, members, inStore *membership.Cluster) {
 	for _, m := range inStore.Members() {
-		if known, found := members.Member(m.ID); found && len(known.ClientURLs) == 0 && len(m.ClientURLs) > 0 {
+		if known, found := members.Member(m.ID); found && !known.HasPublished() && m.HasPublished() {
 			members.SetAttributes(batch, m)
 		}
 	}

@@ -41,7 +41,7 @@ func (m Changer) readmit(ctx context.Context, lost uint64, peerURLs []string, jo
 		switch {
 		case !isThere && one.ID != lost:
 			continue
-		case isThere && one.IsLearner && len(one.ClientURLs) == 0 && one.ID != lost && !joins:
+		case isThere && one.IsLearner && !one.HasPublished() && one.ID != lost && !joins:
 			// An earlier attempt has added this learner, but was interrupted before the learner ran. A machine that joins may have run under this
 			// ID and lost its disk again, so it always gets a new one.
 			added = true

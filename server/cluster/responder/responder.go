@@ -132,7 +132,7 @@ func (m *Responder) answer(ctx context.Context, host string, q *peerpb.JoiningQu
 		(!lineage.Match(from.Lineage, a.From.Lineage) || m.Self.Cluster.IsLeftBehind(from.MemberId)):
 		a.Refusal, a.Left = transport.ErrOtherLineage.Error(), m.Self.Cluster.IsLeftBehind(from.MemberId)
 		known, found := m.Self.Cluster.Member(from.MemberId)
-		a.Awaited = found && len(known.ClientURLs) == 0 && known.LogTerm == 0
+		a.Awaited = found && !known.HasPublished() && known.LogTerm == 0
 		if joining.Succeeds(a, from.ClusterId, from.Lineage) {
 			a.Members = m.heirs()
 		}
@@ -202,7 +202,7 @@ func (m *Responder) awaits(disk string) bool {
 	for _, f := range founders {
 		if f.Name == m.Founding.Set.Find(disk).Name {
 			known, found := m.Self.Cluster.Member(f.ID)
-			return found && len(known.ClientURLs) == 0 && known.LogTerm == 0
+			return found && !known.HasPublished() && known.LogTerm == 0
 		}
 	}
 	return false

@@ -75,7 +75,7 @@ func (c *Checker) LogReaches() raftnode.Position { return c.log.reaches() }
 // none.
 func (c *Checker) Known(id uint64) raftnode.Position {
 	m, _ := c.Self.Cluster.Member(id)
-	if m.LogTerm == 0 && len(m.ClientURLs) > 0 && !m.IsLearner {
+	if m.LogTerm == 0 && m.HasPublished() && !m.IsLearner {
 		return publishedByOthers
 	}
 	return raftnode.Position{Term: m.LogTerm, Index: m.LogIndex}

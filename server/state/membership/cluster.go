@@ -165,7 +165,7 @@ func (c *Cluster) Programs() Programs {
 	defer c.mu.RUnlock()
 	p := Programs{Plain: c.countPlainLocked()}
 	for _, m := range c.mu.members {
-		if len(m.ClientURLs) > 0 && !m.ConfirmsCalls {
+		if m.HasPublished() && !m.ConfirmsCalls {
 			p.WithoutDialback++
 		}
 	}

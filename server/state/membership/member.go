@@ -33,10 +33,13 @@ type Member struct {
 // NeedsPlainLog reports whether this member needs a plain log, which contains only entries that etcd understands. A member that has always
 // run etcd is recognized by its attributes: it has published client URLs, but no log position. The result is false for a member that was
 // never started.
-func (m Member) NeedsPlainLog() bool { return m.PlainLog || m.LogTerm == 0 && len(m.ClientURLs) > 0 }
+func (m Member) NeedsPlainLog() bool { return m.PlainLog || m.LogTerm == 0 && m.HasPublished() }
 
 // Started reports whether the member has ever started. Members publish their names at each start.
 func (m Member) Started() bool { return m.Name != "" }
+
+// HasPublished reports whether the member has published its client URLs, which it does before it serves clients.
+func (m Member) HasPublished() bool { return len(m.ClientURLs) > 0 }
 
 // Proto returns the member as a message of the client API.
 func (m Member) Proto() *pb.Member {
