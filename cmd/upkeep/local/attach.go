@@ -54,6 +54,17 @@ type attached struct {
 	out io.Writer
 }
 
+// checkRunning returns an error unless the cluster still runs. Otherwise, its ports may belong to another cluster.
+func (a attached) checkRunning(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	if project.Describe(ctx, a.url, &description{}) != nil {
+		return fmt.Errorf("the cluster of this prompt has stopped, or does not answer; quit, and then run: %s",
+			commandFor(a.dir, "start"))
+	}
+	return nil
+}
+
 // current returns the description, or the first one if the cluster has stopped.
 func (a attached) current() description {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)

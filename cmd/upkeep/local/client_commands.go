@@ -93,6 +93,11 @@ func (p *prompt) client() client.Program {
 
 // runClient runs upkeepctl, also for the names of etcd's tools.
 func (p *prompt) runClient(ctx context.Context, c *shell.Call) error {
+	if other, is := p.cluster.(attached); is {
+		if err := other.checkRunning(ctx); err != nil {
+			return err
+		}
+	}
 	if !slices.Contains(lab.Programs, c.Name) {
 		c.Args = append([]string{c.Name}, c.Args...)
 	}

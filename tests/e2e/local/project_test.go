@@ -35,3 +35,18 @@ func TestPromptOnAClusterInTheBackground(t *testing.T) {
 		})
 	}
 }
+
+// The cluster of another project takes the port while a prompt is still open.
+func TestPromptThatOutlastsItsCluster(t *testing.T) {
+	d := newDeveloper(t)
+	const start = "upkeep local start --members 1 --virtual --base-port $port"
+	d.run("mkdir shop blog; cd shop; " + start)
+	t.Cleanup(func() { d.run("cd shop; upkeep local stop; cd ../blog; upkeep local stop") })
+	d.exits(1, `{
+		echo put k shop
+		until grep -qs OK answers; do sleep 0.1; done
+		(cd shop; upkeep local stop; cd ../blog; `+start+`; upkeepctl put k blog) >&2
+		echo del k
+	} | (cd shop; upkeep local) > answers 2>&1 || { cat answers; exit 1; }`, "has stopped, or does not answer")
+	d.run("cd blog; upkeepctl get k", "k\nblog")
+}
