@@ -70,15 +70,19 @@ func (o *option) equals(text string) bool {
 }
 
 // mistypedVital returns the vital option that is not set, although an unknown key or variable has nearly its name. It
-// allows fewer mistakes than Nearest, because other programs have variables such as ETCD_CA_CERT_FILE.
+// allows fewer mistakes than Nearest, because other programs have variables such as ETCD_CA_CERT_FILE. In a short
+// name, two other letters make another word, as in ETCD_SSL_DIR and ETCD_WAL_DIR.
 func (p *parser) mistypedVital(name string) *option {
-	const mostMistakes = 2
+	const mostMistakes, lettersPerMistake = 2, 5
 	word := normalKey(name)
 	if word == "ca-file" || word == "peer-ca-file" { // the names in etcd 3.3
 		word = strings.TrimSuffix(word, "ca-file") + "trusted-ca-file"
 	}
 	o := p.option(Nearest(word, p.names()))
-	if o == nil || !o.isVital() || o.given || distance(word, o.name) > mostMistakes {
+	if o == nil || !o.isVital() || o.given {
+		return nil
+	}
+	if distance(word, o.name) > min(mostMistakes, max(1, len(o.name)/lettersPerMistake)) {
 		return nil
 	}
 	return o
