@@ -36,7 +36,8 @@ type chunk struct {
 }
 
 // BackgroundPiece is like Background, but commits only a chunk of ops, and returns its length. ops must begin
-// with its deletions of revisions, in ascending order.
+// with its deletions of revisions, in ascending order. After an error, the committer may still read ops, so the
+// caller must not reuse the slice.
 //
 // Deletions need new pages before they free any. A chunk therefore ends before it would grow the file much, or exceed
 // the quota or the free disk space. It always has the deletions of one leaf, or a full database would stay full.

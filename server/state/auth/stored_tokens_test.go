@@ -20,6 +20,7 @@ type stored struct {
 	path string
 	now  func() time.Time
 	full atomic.Bool // the disk is full
+	slow atomic.Bool // a commit takes longer than a round of sweep
 }
 
 func openStored(t *testing.T) *stored {
@@ -51,6 +52,9 @@ func (s *stored) reopen(after time.Duration) {
 		time.Sleep(after)
 	}
 	b, err := backend.Open(backend.Config{Path: s.path, NoSync: true, BeforeCommit: func(int64) error {
+		if s.slow.Load() {
+			time.Sleep(2 * DefaultSimpleTTL / rounds)
+		}
 		if s.full.Load() {
 			return syscall.ENOSPC
 		}
@@ -147,6 +151,26 @@ func TestTokensOnAFullDisk(t *testing.T) {
 		time.Sleep(2 * DefaultSimpleTTL)
 		s.wantNoneStored()
 	})
+}
+
+// The commit of a round goes on when sweep no longer waits for it, because its time is up or the member stops.
+func TestTokensOnASlowDisk(t *testing.T) {
+	const round = DefaultSimpleTTL / rounds
+	for name, stopAfter := range map[string]time.Duration{"timeout": 4 * round, "stop": round / 2} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				s := openStored(t)
+				token := s.issue("ann")
+				time.Sleep(round * 3 / 4)
+				s.want(token, "ann")
+				s.slow.Store(true)
+				time.Sleep(stopAfter)
+				s.slow.Store(false)
+				s.reopen(0)
+				s.want(token, "ann")
+			})
+		})
+	}
 }
 
 // A token that was revoked must not become valid again with a restart.
