@@ -56,5 +56,6 @@ func RaiseProvisional(ctx context.Context, state *replica.State, log proposal.Lo
 // hasContinued reports whether clients have written since the restore. A program that does not raise the revision, such
 // as etcd, leaves the note, and a new member may start with a copy of it at any later time.
 func hasContinued(state *replica.State, note snapshot.Provisional) bool {
-	return state.Store.Revision() > note.Revision && slices.ContainsFunc(state.Cluster.Members(), membership.Member.HasPublished)
+	return state.Store.Revision() > note.Revision &&
+		slices.ContainsFunc(state.Cluster.Members(), membership.Member.HasPublished)
 }

@@ -259,7 +259,7 @@ func (r *release) foundSecondCluster() {
 	r.has(1)
 	r.scaleTo(3)
 	r.logs(0, "there are two clusters")
-	// The member logs the claim of any caller, but leaves the Service only for one that it knows as a pod of the release.
+	// The member logs the claim of any caller, but leaves the Service only for one that it knows as a pod.
 	wait.ForSuccess(r.t, r.podName(0)+" leaves the Service", func() error {
 		if r.passes(0, r.pod(0).Spec.Containers[0].ReadinessProbe) {
 			return errors.New("it is ready")
