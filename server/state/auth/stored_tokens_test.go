@@ -161,10 +161,10 @@ func TestTokensOnASlowDisk(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				s := openStored(t)
 				token := s.issue("ann")
-				time.Sleep(round * 3 / 4)
+				time.Sleep(round * 3 / 4) // the first round stores only a use that is half a round after the last
 				s.want(token, "ann")
 				s.slow.Store(true)
-				time.Sleep(stopAfter)
+				time.Sleep(stopAfter) // until after the slow commit of that round, or into it
 				s.slow.Store(false)
 				s.reopen(0)
 				s.want(token, "ann")
