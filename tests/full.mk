@@ -10,7 +10,9 @@ $(foreach part,$(INTEROP_PARTS),$(eval $(part).packages = ./tests/e2e/$(subst in
 full-interop: $(addprefix full-,$(INTEROP_PARTS))
 
 # These parts run packages of tests in their long form. tests/support/longrun divides SECONDS among the random tests.
-LONG_PARTS  := code commands virtual race processes steps overload $(INTEROP_PARTS) kubernetes browser firefox course
+RACE_PARTS  := race-maintenance race-other
+LONG_PARTS  := code commands virtual $(RACE_PARTS) processes steps overload $(INTEROP_PARTS) kubernetes browser \
+	firefox course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
 LIBRARY_PARTS := libraries-suites libraries-holders libraries-other
 FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) $(LIBRARY_PARTS) dist laptop cross vet simulate fuzz prove-1 prove-2
@@ -19,7 +21,6 @@ FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) $(LIBRARY_PARTS) dist laptop cross v
 code.packages       = $(call without,$(CODE),$(commands.packages))
 commands.packages   = ./cmd/upkeepctl/command
 virtual.packages    = $(VIRTUAL)
-race.packages       = $(VIRTUAL)
 steps.packages      = ./tests/e2e/steps
 overload.packages   = ./tests/e2e/overload
 kubernetes.packages = ./tests/e2e/interop/kubernetes
@@ -30,7 +31,13 @@ course.packages     = ./cmd/upkeep/learn/... ./tests/e2e/manual
 processes.packages  = $(call without,$(E2E),./tests/e2e/interop/... ./tests/e2e/install \
 	$(steps.packages) $(overload.packages) $(course.packages))
 
-full-race: FLAGS := -race
+# PART=race runs the packages in virtual time with the race detector.
+.PHONY: full-race
+full-race: $(addprefix full-,$(RACE_PARTS))
+race-maintenance.packages = ./tests/virtual/maintenance
+race-other.packages       = $(call without,$(VIRTUAL),$(race-maintenance.packages))
+
+$(addprefix full-,$(RACE_PARTS)): FLAGS := -race
 full-firefox: FLAGS := -run '^TestPlayground$$'
 full-firefox: export UPKEEP_TEST_BROWSER = $(or $(FIREFOX),firefox-esr)
 $(addprefix full-,$(LONG_PARTS)): full-%: build peer
