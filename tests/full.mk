@@ -10,7 +10,7 @@ $(foreach part,$(INTEROP_PARTS),$(eval $(part).packages = ./tests/e2e/$(subst in
 full-interop: $(addprefix full-,$(INTEROP_PARTS))
 
 # These parts run packages of tests in their long form. tests/support/longrun divides SECONDS among the random tests.
-RACE_PARTS  := race-maintenance race-other
+RACE_PARTS  := race-maintenance race-stuck race-other
 LONG_PARTS  := code commands virtual $(RACE_PARTS) processes steps overload $(INTEROP_PARTS) kubernetes browser \
 	firefox course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
@@ -31,13 +31,18 @@ course.packages     = ./cmd/upkeep/learn/... ./tests/e2e/manual
 processes.packages  = $(call without,$(E2E),./tests/e2e/interop/... ./tests/e2e/install \
 	$(steps.packages) $(overload.packages) $(course.packages))
 
-# PART=race runs the packages in virtual time with the race detector.
+# PART=race runs the packages in virtual time with the race detector. The stories of stuck members and their return
+# take almost half of the time of their package, so they are a part of their own.
 .PHONY: full-race
 full-race: $(addprefix full-,$(RACE_PARTS))
 race-maintenance.packages = ./tests/virtual/maintenance
+race-stuck.packages       = $(race-maintenance.packages)
 race-other.packages       = $(call without,$(VIRTUAL),$(race-maintenance.packages))
 
-$(addprefix full-,$(RACE_PARTS)): FLAGS := -race
+STUCK_TESTS := '^Test(Stuck|Return)'
+full-race-maintenance: FLAGS := -race -skip $(STUCK_TESTS)
+full-race-stuck: FLAGS := -race -run $(STUCK_TESTS)
+full-race-other: FLAGS := -race
 full-firefox: FLAGS := -run '^TestPlayground$$'
 full-firefox: export UPKEEP_TEST_BROWSER = $(or $(FIREFOX),firefox-esr)
 $(addprefix full-,$(LONG_PARTS)): full-%: build peer
