@@ -102,8 +102,8 @@ func (b *Boot) Lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 type Opened struct {
 	ID, ClusterID uint64
 	Config        *config.Config
-	WAL           *wal.WAL // the caller closes it
-	Recovered     *wal.Recovered
+	WAL           *wal.WAL         // the caller closes it
+	Recovered     *wal.Recovered   // the caller may set it to nil after the last call of End and Founds
 	Backend       *backend.Backend // Boot.Close closes it
 	Restarted     bool             // the log existed before this start
 	// Contacts are the other members. A member that joins uses their addresses until it has applied the membership.
