@@ -55,6 +55,15 @@ func keepAliveFor(t *testing.T, client *clientv3.Client, key string, ttl int64) 
 	return lease.ID, lost
 }
 
+// renewOnce renews a lease through a stream that stays open, so that the stand-in continues the renewals. With
+// keepAliveFor, the client would give the lease up if a busy machine delayed an answer for a TTL of real time.
+func renewOnce(t *testing.T, client *clientv3.Client, lease clientv3.LeaseID) etcdserverpb.Lease_LeaseKeepAliveClient {
+	stream := Must(etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(t.Context()))
+	_ = stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease)}) // Recv returns the error
+	Must(stream.Recv())
+	return stream
+}
+
 // TestClientMovesAfterKill kills the only member to which a client was connected. The client must keep its lease through another member.
 // When the client ends, the lease must expire.
 func TestClientMovesAfterKill(t *testing.T) {
@@ -165,10 +174,9 @@ func TestClientTriesInOneStream(t *testing.T) {
 	c, _ := Start(t, FrozenLikeEtcd)
 	Do(t, c, "lead 2")
 	client := Dial(t, strings.Split(Do(t, c, "client a"), ",")[0])
-	renewal := &etcdserverpb.LeaseKeepAliveRequest{ID: int64(Must(client.Grant(Request(t), ttl)).ID)}
-	stream := Must(etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(t.Context()))
-	_ = stream.Send(renewal) // Recv returns the error
-	Must(stream.Recv())
+	lease := Must(client.Grant(Request(t), ttl)).ID
+	stream := renewOnce(t, client, lease)
+	renewal := &etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease)}
 	Do(t, c, "defrag member=1 by=2m")
 	trying, giveUp := context.WithTimeout(t.Context(), 2*ttl*time.Second)
 	defer giveUp()
@@ -242,9 +250,12 @@ func TestRenewalNeedsPermission(t *testing.T) {
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
-	keepAliveFor(t, login("app"), "kept", 4)
+	app := login("app")
+	lease := Must(app.Grant(ctx, 4)).ID
+	Put(t, app, "kept", clientv3.WithLease(lease))
+	renewOnce(t, app, lease)
 	if Do(t, c, "advance 1m"); Count(t, login("root"), "kept") != 1 {
-		t.Error("the lease has expired")
+		t.Errorf("the lease has expired\n%s", Do(t, c, "timeline"))
 	}
 	Must(login("root").UserRevokeRole(ctx, "app", "root"))
 	if Do(t, c, "advance 1m"); Count(t, login("root"), "kept") != 0 {

@@ -34,11 +34,13 @@ func TestStoppedWorker(t *testing.T) {
 }
 
 // TestKeyOfWorkingClientStays waits in vain for the end of a key, whose TTL is too long for real time.
+//
+// The test is not parallel. With the race detector, all tests share one processor, and a jump of a whole day would
+// delay the other tests' clients for seconds.
 func TestKeyOfWorkingClientStays(t *testing.T) {
 	if testing.Short() {
 		t.Skip("is slow")
 	}
-	t.Parallel()
 	c, _ := Start(t, func(s *engine.Settings) { frozenAlone(s); s.LongestAdvance = 100 * time.Millisecond })
 	keepAliveFor(t, Named(t, c, "a"), "svc", 3600)
 	Refused(t, c, "advance key-gone svc", "(svc) for a.\nA client keeps such a lease")
